@@ -110,7 +110,7 @@ async function registerForGood(stated: object, asked: Asked, { run }: Backing): 
 
 /** Instances by where they registered from: who says that he lives names no service. */
 const byMachine = madeOnce((services: RollWhole['services']) =>
-  groupBy([...services.values()].flat(), (instance) => ownOf(instance)?.from ?? ''),
+  groupBy([...services.values()].flat(), (instance) => ownOf(instance)?.from),
 );
 
 /** Those that registered from where this question comes from. The door looks by its own right: what it finds is the caller's own. */

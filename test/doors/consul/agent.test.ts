@@ -1,4 +1,5 @@
 /** Goal: programs that register at Consul's agent are on the roll for as long as they say that they live. Method: their recorded requests. */
+import { execFileSync } from 'node:child_process';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { ConsulHarness } from './asking.js';
 
@@ -151,4 +152,19 @@ test('a page of a web site may register nothing', async () => {
   const body = JSON.stringify({ Name: 'page', Port: 1 });
   const path = '/v1/agent/service/register';
   expect((await consul.ask(path, { method: 'PUT', headers, body })).status).toBe(403);
+});
+
+test('a caller whose connection is gone before it is accepted has no address, and owns no instance of others', async () => {
+  const own = await ConsulHarness.start();
+  onTestFinished(() => own.stop());
+  await own.roll.register('of-the-sdk', { address: '10.0.0.7', port: 1 });
+  const counted = vi.spyOn(own.harness.member.metrics, 'request');
+  const request = 'PUT /v1/agent/maintenance?enable=true HTTP/1.1\r\nhost: localhost\r\n\r\n';
+  const hasty = `const socket = require('node:net').connect(${new URL(own.base).port}, '127.0.0.1');
+    socket.write(${JSON.stringify(request)}, () => socket.resetAndDestroy());`;
+  // The member shares this process, so it accepts nothing until the caller has ended.
+  execFileSync(process.execPath, ['--eval', hasty]);
+  const codes = () =>
+    counted.mock.calls.filter(([name]) => name.includes('maintenance')).map(([, code]) => code);
+  await expect.poll(codes).toEqual(['OK']);
 });
