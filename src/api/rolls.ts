@@ -115,8 +115,9 @@ export class Rolls implements RollPort<Party> {
     const isNew = known === undefined || known.isOver || known.era !== service.access.era;
     // Who was shown it by other rules asks again.
     if (isNew) known?.close();
-    const history = historyToken(service.status().history);
-    const set = isNew ? new LiveSet(this.#context, party, create(history)) : known;
+    const set = isNew
+      ? new LiveSet(this.#context, party, create(historyToken(service.status().history)))
+      : known;
     // The one that was asked for last is the last to go.
     this.#sets.delete(key);
     this.#sets.set(key, set);
