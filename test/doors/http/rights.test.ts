@@ -71,6 +71,12 @@ test.each<[string, string, readonly Who[], string?]>([
   expect(nobody).toMatchObject({ status: 401, body: { code: 'UNAUTHENTICATED' } });
 });
 
+test('a caller without the right hears that first, whatever else is wrong with the question', async () => {
+  const statusOf = async (who: Who) =>
+    (await http.ask('/events?last=junk', { headers: shown(who) })).status;
+  expect([await statusOf('reader'), await statusOf('admin')]).toEqual([403, 400]);
+});
+
 test('a stream ends when the rules change, and its reader goes on where he was', async () => {
   const events = await http.follow('/services/web', shown('reader'));
   onTestFinished(() => events.close());

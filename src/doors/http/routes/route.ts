@@ -73,9 +73,10 @@ export function operation<Of extends Method>(
   summary: string,
   { runs, ...row }: MethodRow<Of> & { readonly runs: Operation<Asking<Of>, Answering<Of>> },
 ): Route {
-  return carrying(on, summary, row, (message, c, parts) =>
-    talk(c, parts, (talking) => talking.run(runs, message)),
-  );
+  return carrying(on, summary, row, (read, c, parts) => {
+    const message = read();
+    return talk(c, parts, (talking) => talking.run(runs, message));
+  });
 }
 
 /** What a member answers for itself. */
@@ -84,22 +85,23 @@ export function question<Of extends Method>(
   summary: string,
   { asks, ...row }: MethodRow<Of> & { readonly asks: Question<Asking<Of>, Answering<Of>> },
 ): Route {
-  return carrying(on, summary, row, async (message, c, { member }) => {
+  return carrying(on, summary, row, async (read, c, { member }) => {
     const party = partyOf(c);
     const problem = await new Promise<RollcallError | undefined>((resolve) =>
       whenJudged(asks.needs, party, member.service, resolve),
     );
-    const answer = problem ?? (await asks.answer(message, member, { party, timeoutMs: 0 }));
+    const answer = problem ?? (await asks.answer(read(), member, { party, timeoutMs: 0 }));
     if (answer instanceof RollcallError) throw answer;
     return answer as Outgoing<Answering<Of>>;
   });
 }
 
+/** `read` throws when the request is wrong, so `answer` decides what a caller hears first. */
 function carrying<Of extends Method>(
   on: `${Verb} /${string}`,
   summary: string,
   { of, query = [], extra = {}, say = (said) => said }: MethodRow<Of>,
-  answer: (message: Asking<Of>, c: Request, parts: Parts) => Promise<Outgoing<Answering<Of>>>,
+  answer: (read: () => Asking<Of>, c: Request, parts: Parts) => Promise<Outgoing<Answering<Of>>>,
 ): Route {
   const [verb, path] = on.split(' ') as [Verb, string];
   const [request, response] = [`${of}Request`, `${of}Response`] as [Name, Name];
@@ -113,9 +115,11 @@ function carrying<Of extends Method>(
     },
     answer: async (c, parts, asked) => {
       const body = hasBody ? await jsonOf(c) : {};
-      const said = say({ ...body, ...asked, ...placeOf(c, request) }, parts);
-      const message = fromJson(request, withActor(request, said, c, parts)) as Asking<Of>;
-      return sendJson(c, toJson(response, await answer(message, c, parts)));
+      const read = () => {
+        const said = say({ ...body, ...asked, ...placeOf(c, request) }, parts);
+        return fromJson(request, withActor(request, said, c, parts)) as Asking<Of>;
+      };
+      return sendJson(c, toJson(response, await answer(read, c, parts)));
     },
   };
 }
