@@ -29,14 +29,14 @@ export class Cluster implements SimCluster {
   #standing: readonly SimMember[];
   suspects: () => readonly SimMember[] = () => [];
   readonly #links: Links;
-  readonly #swarm: Swarm;
+  readonly swarm: Swarm;
   readonly #replaceListeners: (() => void)[] = [];
   readonly #addListeners: ((sim: SimMember) => void)[] = [];
 
   constructor(world: World, swarm: Swarm) {
     const schedule = (ms: number, fn: () => void) => world.schedule(ms, fn);
     this.world = world;
-    this.#swarm = swarm;
+    this.swarm = swarm;
     this.#links = new Links(world, swarm.network, swarm.linksDiffer);
     this.traffic = new Traffic(world);
     const arrived: Traffic['arrived'] = (...frame) => this.traffic.arrived(...frame);
@@ -89,7 +89,7 @@ export class Cluster implements SimCluster {
     const { world, network, clusterId } = { ...this, clusterId: this.members[0]!.clusterId };
     const founders = this.founders.voters;
     const sim = new SimMember({
-      ...{ ...this.#swarm, id, name, clusterId, founders, network, world },
+      ...{ ...this.swarm, id, name, clusterId, founders, network, world },
       joins: true,
     });
     this.members.push(sim);
@@ -107,8 +107,8 @@ export class Cluster implements SimCluster {
       sim.isOut = true;
     }
     this.former = { members, history, endedMs: this.world.nowMs() };
-    this.founders = foundersOf(this.#swarm, OTHER.firstMember);
-    this.members = createMembers(this, this.#swarm, OTHER.clusterId);
+    this.founders = foundersOf(this.swarm, OTHER.firstMember);
+    this.members = createMembers(this, this.swarm, OTHER.clusterId);
     this.#standing = this.members;
     this.suspects = () => [];
     for (const listener of this.#replaceListeners) listener();

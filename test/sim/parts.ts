@@ -6,6 +6,7 @@ import type { Configuration } from '../../src/types/log.js';
 import type { Truth } from './checkers/history.js';
 import type { Recorder } from './checkers/recorder.js';
 import type { SimMember } from './sim-member.js';
+import type { Swarm } from './swarm.js';
 import type { Traffic } from './traffic.js';
 import type { SeededRandom, World } from './world.js';
 
@@ -25,6 +26,7 @@ export interface Roster {
 
 export interface SimCluster {
   readonly world: World;
+  readonly swarm: Swarm;
   /** Others, once the cluster is replaced. */
   readonly members: readonly SimMember[];
   readonly founders: Configuration;

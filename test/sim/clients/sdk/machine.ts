@@ -113,6 +113,12 @@ export class Machine {
     return this.#reachedAtMs;
   }
 
+  /** How long a new stream may wait for its first bookmark: the interval, a session tick, and one more for the way. */
+  get bookmarkWithinMs(): number {
+    const { bookmarkMs, sessionTickMs } = this.#cluster.swarm.tuning;
+    return bookmarkMs + 2 * sessionTickMs;
+  }
+
   every(ms: number, act: () => void): () => void {
     return this.process.every(ms / this.rate, act);
   }

@@ -84,9 +84,10 @@ export class TreeWorker implements Work {
     if (end() !== undefined) return undefined;
     const { isLive, revision } = watch;
     const { atMs, revision: expected } = this.#drained;
-    // A member says how far it is only now and then: whoever came to another one since may not have heard it there yet.
-    const hasMoved = this.#machine.reachedAtMs > atMs;
-    if (isLive && (hasMoved || revision >= expected)) return undefined;
+    // A member says how far it is only now and then: a client that has just come to it may not have heard that yet.
+    const { reachedAtMs, atMs: nowMs, bookmarkWithinMs } = this.#machine;
+    const hasJustMoved = reachedAtMs > atMs && nowMs - reachedAtMs < bookmarkWithinMs;
+    if (isLive && (hasJustMoved || revision >= expected)) return undefined;
     const liveness = isLive ? 'live' : 'not live';
     return `watches ${path}, ${liveness} at ${revision} in the end, with ${expected} long since`;
   }
