@@ -176,7 +176,7 @@ export class MemoryMember {
   }
 
   async #openStorage(process: Stoppable): Promise<MemberStorage> {
-    const { random, history, founders } = this.#plan;
+    const { random, history, founders, tuning } = this.#plan;
     const storage = await openMemoryStorage({
       disk: this.#disk,
       databases: this.#states,
@@ -189,7 +189,7 @@ export class MemoryMember {
     if (storage.identity === undefined) {
       const configuration = { voters: founders, learners: [] };
       const identity = { memberId: this.id, history, founders: configuration, boot: 1 };
-      await storage.writeIdentity(identity);
+      await storage.writeIdentity({ ...identity, version: tuning.knownVersion });
     }
     return storage;
   }

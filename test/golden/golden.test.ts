@@ -10,6 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { decodeCheckpointMeta } from '../../src/codec/checkpoint.js';
 import { decodeCommand } from '../../src/codec/command.js';
+import { COMMAND_KINDS } from '../../src/codec/kinds.js';
 import { decodeRow } from '../../src/codec/row.js';
 import { decodeConfiguration, encodeConfiguration } from '../../src/codec/run.js';
 import { readIdentity } from '../../src/storage/identity.js';
@@ -18,6 +19,7 @@ import { MemoryDisk } from '../../src/storage/memory-disk.js';
 import { decodeStoredMeta } from '../../src/storage/state-database.js';
 import { openWal } from '../../src/storage/wal.js';
 import { firstHistory } from '../../src/types/history.js';
+import { FIRST_VERSION, KNOWN_VERSION, sinceVersion } from '../../src/types/version.js';
 import { createRandom } from '../storage/wal-support.js';
 import { entryBytes } from '../tree/driver.js';
 import {
@@ -101,6 +103,18 @@ function golden(name: string): string {
 test('everything a member writes is among the files, byte for byte', () => {
   expect(readdirSync(FOLDER).sort()).toEqual([...written.keys()].sort());
   for (const [name, text] of written) expect(text, name).toBe(golden(name));
+});
+
+/** So many kinds of command had the first release. Members of that build stop at any other. */
+const FIRST_KINDS = 33;
+
+test('a new kind of command names its version in types/version.ts, and has an example in examples.ts', () => {
+  const shown = new Set(Object.values(BODIES).map(({ kind }) => kind));
+  const newer = COMMAND_KINDS.slice(FIRST_KINDS);
+  const isKnown = (version: number) => version > FIRST_VERSION && version <= KNOWN_VERSION;
+  expect(COMMAND_KINDS[FIRST_KINDS - 1]).toBe('dropSuspects');
+  expect(newer.filter((kind) => !isKnown(sinceVersion(kind)))).toEqual([]);
+  expect(newer.filter((kind) => !shown.has(kind))).toEqual([]);
 });
 
 describe('a log segment', () => {

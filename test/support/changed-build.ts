@@ -36,7 +36,7 @@ export function nextBuild(): SourceChange[] {
       line: /export const KNOWN_VERSION = [^;]+;/,
       by: `export const KNOWN_VERSION = ${KNOWN_VERSION + 1};`,
     },
-    { file, line: /const SINCE = \{\};/, by: `const SINCE = { setQuota: ${KNOWN_VERSION + 1} };` },
+    { file, line: /const SINCE = \{/, by: `const SINCE = { setQuota: ${KNOWN_VERSION + 1},` },
   ];
 }
 
