@@ -25,6 +25,11 @@ export function fromJson<Of extends Name>(name: Of, json: unknown): Messages[Of]
   return decode(encode(message));
 }
 
+/** In the order of the .proto file. */
+export function fieldNames(name: Name): readonly string[] {
+  return typeOf(name).fieldsArray.map((field) => field.name);
+}
+
 function typeOf(name: string): protobuf.Type {
   return schema().root.lookupType(`rollcall.v1.${name}`).resolveAll() as protobuf.Type;
 }

@@ -2,21 +2,22 @@
  * Instances as JSON text, each written once for as long as it stays as it is: a thousand readers are told the same. What there is much
  * of is written in pieces, between which others have their turn.
  */
+import { fieldNames } from '../../../rpc/json.js';
 import { madeOnce } from '../../../types/groups.js';
 import type { Instance } from '../../../types/instance.js';
 import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../types/limits.js';
 import type { Time } from '../../../types/ports.js';
 
-/** As the API's own message has it in JSON. */
+/** What JSON says of the fields that an instance may lack. */
+const ABSENT: Readonly<Record<string, unknown>> = { override: null, suspect: false };
+let names: readonly (keyof Instance)[] | undefined;
+
+/** As the API's own message has it in JSON, without making that message first. */
 export const instanceText = madeOnce((instance: Instance): string => {
-  const { service, id, address, port, protocol, url, weight, zone, tags, state } = instance;
-  const { sequence, revision, createRevision, incarnation, ports, basePath } = instance;
-  const { overridden, ordinal, registeredAt, override = null, suspect = false } = instance;
-  return JSON.stringify({
-    ...{ service, id, address, port, protocol, url, weight, zone, tags, state },
-    ...{ sequence, revision, createRevision, incarnation, ports, basePath },
-    ...{ overridden, ordinal, registeredAt, override, suspect },
-  });
+  names ??= fieldNames('Instance') as readonly (keyof Instance)[];
+  const said: Record<string, unknown> = {};
+  for (const name of names) said[name] = instance[name] ?? ABSENT[name];
+  return JSON.stringify(said);
 });
 
 /** With commas or something like them in between, in pieces of some dozen kilobytes. */
