@@ -4,7 +4,7 @@ import { type IpRange, isInRange, parseIp, parseIpRange } from '../../types/addr
 import type { Instance } from '../../types/instance.js';
 import { DNS_QUESTIONS_PER_SECOND_MAX, DNS_REFUSALS_PER_SECOND_MAX } from '../../types/limits.js';
 import type { KeptService } from './kept.js';
-import type { Reply } from './wire/records.js';
+import type { Reply } from './wire/reply.js';
 
 /** This machine, and networks that the internet does not lead to. */
 export const NEAR = [

@@ -13,7 +13,7 @@ import { KeptServices } from './kept.js';
 import { RCODE, type Rcode } from './wire/codes.js';
 import { writeAnswer, writeRefusal } from './wire/message.js';
 import { type Question, type Refusal, readQuestion } from './wire/question.js';
-import type { Reply } from './wire/records.js';
+import type { Reply } from './wire/reply.js';
 import { Zone } from './zone.js';
 
 export const USUAL_ZONE = 'rollcall.internal';

@@ -25,7 +25,7 @@ import {
   TYPE,
 } from './wire/codes.js';
 import type { Question } from './wire/question.js';
-import { type Content, type Reply, type ResourceRecord, writeReply } from './wire/records.js';
+import { type Content, type Reply, type ResourceRecord, writeReply } from './wire/reply.js';
 
 export interface ZoneTerms {
   readonly service: Service;

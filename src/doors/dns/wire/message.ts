@@ -1,7 +1,7 @@
 /** A whole answer: the question as it was asked, and what there is to say. */
 import { HEADER_BYTES, OPT_BYTES, TYPE } from './codes.js';
 import type { Refusal } from './question.js';
-import type { Reply } from './records.js';
+import type { Reply } from './reply.js';
 
 const ANSWER = 0x80;
 const AUTHORITATIVE = 0x04;

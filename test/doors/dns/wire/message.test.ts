@@ -13,7 +13,7 @@ import { expect, test } from 'vitest';
 import { HEADER_BYTES, RCODE, TYPE } from '../../../../src/doors/dns/wire/codes.js';
 import { writeAnswer, writeRefusal } from '../../../../src/doors/dns/wire/message.js';
 import { type Question, readQuestion } from '../../../../src/doors/dns/wire/question.js';
-import { type Content, writeReply } from '../../../../src/doors/dns/wire/records.js';
+import { type Content, writeReply } from '../../../../src/doors/dns/wire/reply.js';
 
 const LABEL = fc.stringMatching(/^[A-Za-z0-9_=-]{1,63}$/);
 const NAME = fc.array(LABEL, { minLength: 1, maxLength: 8 }).map((labels) => labels.join('.'));
