@@ -81,8 +81,8 @@ function startLocalCluster(options: LocalClusterOptions): LocalCluster {
   const ways = ['--initial-members', initial, '--join', places.join(',')];
   const proof = ['--join-secret-file', joinSecretIn(options.dataDir)];
   // Members look after the services of this machine, as Consul's agent does on each.
-  const here = ['127.0.0.0/8', '::1', ...thisMachine.addresses()].join();
-  const checks = guestPorts.consul === undefined ? [] : ['--consul-checks', here];
+  const here = () => ['127.0.0.0/8', '::1', ...thisMachine.addresses()].join();
+  const checks = guestPorts.consul === undefined ? [] : ['--consul-checks', here()];
   const more = [...ways, ...proof, ...guests.map((door) => `--${door}`), ...checks];
   const start: Start = { isOver: false, refused: undefined };
   const children = plans.map((plan) => startChild(plan, more, { ...options, start }));

@@ -83,16 +83,22 @@ export function layouts<Tag extends string, Body extends Readonly<Record<Tag, st
   };
 }
 
-/** How many there are, then each, which takes so many bytes at least. */
-export function listOf<Item>(field: Field<Item>, bytesEach = 1): Field<readonly Item[]> {
+/** How many there are, then each item. An item takes `bytesEach` bytes at least; more than `countMax` are refused unread. */
+export function listOf<Item>(
+  field: Field<Item>,
+  bytesEach = 1,
+  countMax = Number.POSITIVE_INFINITY,
+): Field<readonly Item[]> {
   return {
     write: (writer, items) => {
       writer.varint(items.length);
       for (const item of items) field.write(writer, item);
     },
     read: (reader) => {
+      const count = reader.count(bytesEach);
+      if (count > countMax) reader.fail(`more than ${countMax} items`);
       const items: Item[] = [];
-      for (let left = reader.count(bytesEach); left > 0; left--) items.push(field.read(reader));
+      for (let left = count; left > 0; left--) items.push(field.read(reader));
       return items;
     },
   };

@@ -30,7 +30,7 @@ const OUTCOME = layouts<'type', Outcome>('type', {
   created: { path: PATH, stat: STAT },
   set: { stat: STAT },
   deleted: {},
-  transacted: { results: listOf(RESULT) },
+  transacted: { results: listOf(RESULT, 1, TRANSACTION_OPERATIONS_MAX) },
   attached: { session: COUNT, epoch: COUNT, timeoutMs: COUNT, graceMs: COUNT, lastSeq: COUNT },
   registered: { path: PATH, tookOver: FLAG, stat: STAT, override: maybe(OVERRIDE) },
   done: {},
@@ -49,9 +49,7 @@ export function decodeOutcome(bytes: Uint8Array): Outcome | undefined {
 
 /** Throws `DecodeError`. */
 export function readOutcome(reader: ByteReader): Outcome {
-  const outcome = OUTCOME.read(reader);
-  const count = outcome.type === 'transacted' ? outcome.results.length : 0;
-  return count > TRANSACTION_OPERATIONS_MAX ? reader.fail('too many results') : outcome;
+  return OUTCOME.read(reader);
 }
 
 function writeStat(stat: NodeStat, writer: ByteWriter): void {

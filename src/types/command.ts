@@ -173,11 +173,11 @@ export interface UpdateInstance extends OfInstance {
   readonly incarnation: Revision;
 }
 
+/** If `who` is not empty, an operator acts, and the act goes into the audit. */
 export interface Deregister extends OfInstance, Author {
   readonly kind: 'deregister';
   /** 0: whatever claim stands (an operator's hand). */
   readonly incarnation: Revision;
-  /** Not empty: an operator, and the act is in the audit. */
 }
 
 /** Sets or lifts an operator's override. */

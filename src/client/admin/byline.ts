@@ -13,9 +13,12 @@ let known: string | undefined;
 
 /** Who acts, when nobody says: the user and the host of this process. */
 export function byline({ who, reason = '' }: By): Signed {
-  if (who !== undefined) return { who, reason };
+  return { who: who ?? ownName(), reason };
+}
+
+function ownName(): string {
   known ??= `${userName()}@${hostname()}`;
-  return { who: known, reason };
+  return known;
 }
 
 /** A container's user may have no name. */

@@ -120,7 +120,12 @@ export class TreeCalls implements api.Tree {
   acl(path: string, options: api.CallOptions = {}): Promise<api.AclResult | undefined> {
     const make = () => {
       const getAcl = { path: this.#root.full(path), ...readTerms(options, this.#seen) };
-      return plan({ body: { getAcl }, isWrite: false, bytes: lengthOf(path), read: readGetAcl });
+      return plan({
+        body: { getAcl },
+        isWrite: false,
+        bytes: lengthOf(getAcl.path),
+        read: readGetAcl,
+      });
     };
     return this.#call('acl', make, options).catch(unless('NO_NODE'));
   }
@@ -128,7 +133,12 @@ export class TreeCalls implements api.Tree {
   history(path: string, options: api.CallOptions = {}): Promise<readonly api.PastValue[]> {
     const make = () => {
       const history = { path: this.#root.full(path), ...readTerms(options, this.#seen) };
-      return plan({ body: { history }, isWrite: false, bytes: lengthOf(path), read: readHistory });
+      return plan({
+        body: { history },
+        isWrite: false,
+        bytes: lengthOf(history.path),
+        read: readHistory,
+      });
     };
     return this.#call('history', make, options);
   }

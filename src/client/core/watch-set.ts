@@ -190,6 +190,7 @@ export class WatchSet implements WatchHost {
 
   /** An answer as of `revision` would be shown before its events: it is to be asked for again. */
   isPassedBy(revision: number): boolean {
+    if (this.#resting.size === 0) return false;
     let isFirstTime = false;
     for (const watch of this.#resting.keys()) {
       if (revision <= watch.revision || !this.#comesFirst(watch)) continue;

@@ -17,8 +17,7 @@ import {
 } from '@grpc/grpc-js';
 import { closeClient, openClient } from '../../rpc/own-client.js';
 import { loadSchema } from '../../rpc/schema.js';
-import { afterSilence, systemTime } from '../../time/system.js';
-import { within } from '../../time/waiting.js';
+import { afterSilence } from '../../time/system.js';
 import type { HostPort } from '../../types/address.js';
 import { RollcallError } from '../../types/errors.js';
 import { type History, historyFrom } from '../../types/history.js';
@@ -277,13 +276,18 @@ export async function askPeer(question: PassedQuestion, asking: Asking): Promise
   const asked = askOnce({
     ...{ address, wanted, method: PEER_SERVICE.Ask, request, timeoutMs, prover },
   });
+  let stopWaiting = (): void => {};
+  const silent = new Promise<never>((_, reject) => {
+    const text = `no answer within ${timeoutMs} ms`;
+    stopWaiting = afterSilence(timeoutMs, () => reject(new RollcallError('UNAVAILABLE', text)));
+  });
   try {
-    const answered = await within(systemTime, timeoutMs, asked);
-    if (answered !== undefined) return answered.answer;
-    throw new RollcallError('UNAVAILABLE', `no answer within ${timeoutMs} ms`);
+    return (await Promise.race([asked, silent])).answer;
   } catch (error) {
     if (!isUnknownThere(error)) throw error;
     throw new RollcallError('UNIMPLEMENTED', 'its build is too old to be asked by another member');
+  } finally {
+    stopWaiting();
   }
 }
 
