@@ -46,7 +46,7 @@ test('more than one frame of changes that arrive at a follower at once', async (
   const follower = members.find(({ service }) => service.status().self.role !== 'leader')!;
   const paths = ['/a', '/b', '/c', '/d', '/e', '/f'];
   const outcomes = await Promise.all(paths.map((path) => write(follower, path, 1024 * 1024)));
-  for (const outcome of outcomes) expect(outcome).toMatchObject({ type: 'outcome' });
+  expect(outcomes.filter(({ type }) => type !== 'outcome')).toEqual([]);
 });
 
 async function startThree(): Promise<RunningMember[]> {

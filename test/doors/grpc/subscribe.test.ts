@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { ChangeType, type SubscribeResponse } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
+import { SESSION_TIMEOUT_MS_MAX } from '../../../src/types/limits.js';
 import { eventually, Harness, type Incoming, type Talk } from './harness.js';
 
 let harness: Harness;
@@ -150,7 +151,9 @@ describe('a service of 20 000 instances', () => {
   it('goes through Subscribe, Instances and the SDK, and its end is one revision', async () => {
     const service = 'many';
     const talk = harness.stream();
-    talk.send({ operations: [{ id: MANY + 1, open: { secret: Buffer.alloc(16, 5) } }] });
+    // Nobody touches the session. If it expired, its instances would stay as suspects.
+    const open = { secret: Buffer.alloc(16, 5), timeoutMs: SESSION_TIMEOUT_MS_MAX };
+    talk.send({ operations: [{ id: MANY + 1, open }] });
     await talk.response(MANY + 1);
     await registerMany(talk, service);
     const pages: number[] = [];
