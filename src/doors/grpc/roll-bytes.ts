@@ -32,6 +32,8 @@ const CHANGE_TYPES: Readonly<Record<RollChange['type'], number>> = {
 /** Readers without a filter. */
 const EVERYBODY = new RollReader();
 const bytesForEverybody = new WeakMap<EventBatch, readonly Buffer[]>();
+/** All subscribers of a member get the same bookmark, twice a second. */
+let lastBookmark: { readonly revision: Revision; readonly bytes: Buffer } | undefined;
 
 export class RollBytes implements RollTeller<Buffer> {
   readonly #path: string;
@@ -92,7 +94,9 @@ export class RollBytes implements RollTeller<Buffer> {
   }
 
   bookmark(bookmark: Revision): Buffer {
-    return subscribeBytes({ bookmark });
+    if (lastBookmark?.revision !== bookmark)
+      lastBookmark = { revision: bookmark, bytes: subscribeBytes({ bookmark }) };
+    return lastBookmark.bytes;
   }
 
   stale(ageMs: number): Buffer {

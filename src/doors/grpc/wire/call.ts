@@ -238,7 +238,7 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     const written = (error?: Error | null): void => {
       if (!error) taken?.();
     };
-    if (message.length <= COPIED_BYTES_MAX) return stream.write(framed(message), written);
+    if (message.length <= COPIED_BYTES_MAX) return stream.write(sharedFrame(message), written);
     stream.cork();
     stream.write(headOf(message.length));
     const hasRoom = stream.write(message, written);
@@ -464,6 +464,16 @@ export class MessageReader {
     this.#length = length;
     return this.#kept.subarray(0, length);
   }
+}
+
+let lastMessage: Buffer = EMPTY;
+let lastFrame = framed(EMPTY);
+
+/** Subscribers of a service are handed the very same message, one after the other: it is framed once for all. */
+function sharedFrame(message: Buffer): Buffer {
+  if (message !== lastMessage) lastFrame = framed(message);
+  lastMessage = message;
+  return lastFrame;
 }
 
 export function framed(message: Buffer): Buffer {
