@@ -16,6 +16,7 @@ import { root } from './staleness.mjs';
 
 /** A seed that takes longer does not end. */
 const SEED_MS_MAX = 300_000;
+const DIES = 'the process dies';
 const TABLES = join(root, 'test', 'sim', 'planted');
 
 function readPlants(names) {
@@ -50,7 +51,7 @@ function firstViolation(build, seeds) {
     child.on('close', (_, signal) => {
       clearTimeout(timer);
       if (found === undefined && signal !== null) reject(new Error(`ended by ${signal}`));
-      if (done < seeds.length) found ??= { seed: seeds[done], problems: ['the process dies'] };
+      if (done < seeds.length) found ??= { seed: seeds[done], problems: [DIES] };
       resolve(found);
     });
   });
@@ -88,16 +89,23 @@ async function plant({ worlds, simulator }, bug) {
     const seeds = Array.from({ length: bug.seedsMax }, (_, i) => 1 + i);
     const found = await firstViolation(build, seeds);
     report(bug, found);
-    return { bug, found };
+    return { bug, found: isMisfit(found) ? undefined : found };
   } finally {
     discard(build);
   }
 }
 
+/** An edit that no longer fits the code around it breaks the run, too. That says nothing of the checkers. */
+function isMisfit(found) {
+  const problem = found?.problems[0] ?? '';
+  return problem === DIES || /\b(Reference|Syntax|Type)Error\b/.test(problem);
+}
+
 function report({ rule, name, bug, seedsMax }, found) {
   const where = found?.seed === undefined ? `${found?.steps} steps` : `${found.seed}`;
   const seeds = found === undefined ? `not in ${seedsMax}` : where;
-  const by = found === undefined ? 'NOT FOUND' : (found.problems[0] ?? '').split('\n')[0];
+  const said = found === undefined ? 'NOT FOUND' : (found.problems[0] ?? '').split('\n')[0];
+  const by = isMisfit(found) ? `THE EDIT DOES NOT FIT THE CODE: ${said}` : said;
   const columns = [rule.padEnd(12), name.padEnd(24), seeds.padStart(10)];
   process.stdout.write(`${columns.join(' ')}  ${bug}\n${' '.repeat(50)}${by.slice(0, 150)}\n`);
 }

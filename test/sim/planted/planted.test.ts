@@ -1,6 +1,7 @@
 /** The list of planted bugs fits the code as it is: `npm run sim:planted` proves that each is found. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { parseSync } from 'rolldown/utils';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { compile } from '../../../scripts/builds.mjs';
 import { WORLDS } from '../../raft/worlds/published.js';
@@ -36,6 +37,22 @@ describe('each planted bug', () => {
       expect(readFileSync(join(build, file), 'utf8').split(find)).toHaveLength(2);
       expect(replace).not.toBe(find);
     }
+  });
+
+  it('leaves code that can be loaded: a syntax error would pass for a broken promise', () => {
+    const problems = plants.flatMap(({ name, edits }) =>
+      [...new Set(edits.map(({ file }) => file))].flatMap((file) => {
+        const edited = edits
+          .filter((edit) => edit.file === file)
+          .reduce(
+            (text, { find, replace }) => text.replace(find, () => replace),
+            readFileSync(join(build, file), 'utf8'),
+          );
+        const { errors } = parseSync(file, edited, { showSemanticErrors: true });
+        return errors.map(({ message }) => `${name}: ${message}`);
+      }),
+    );
+    expect(problems).toEqual([]);
   });
 
   it('has a name of its own, a rule, and a place to be found', () => {
