@@ -7,6 +7,7 @@ const FULL = {
   warmUpSeconds: 3,
   kills: 5,
   changes: 100,
+  minuteSeconds: 60,
   watchers: [10, 100, 1000, 3000],
   sessions: 9000,
   /** Longer than a session lasts unheard. */
@@ -24,6 +25,7 @@ const QUICK = {
   warmUpSeconds: 0.3,
   kills: 1,
   changes: 5,
+  minuteSeconds: 1,
   watchers: [20],
   sessions: 100,
   idleSeconds: 1,

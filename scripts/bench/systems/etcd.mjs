@@ -209,7 +209,12 @@ class Etcd {
       channel.call(PUT, encode('PutRequest', { key: WATCHED, value: Buffer.from(marker) }));
     await change('before');
     const message = encode('WatchRequest', { createRequest: { key: WATCHED } });
-    return { change, subscription: { kind: 'converse', path: WATCH, message }, close: () => {} };
+    return {
+      change,
+      subscription: { kind: 'converse', path: WATCH, message },
+      library: { kind: 'etcd3', key: String(WATCHED) },
+      close: () => {},
+    };
   }
 
   async stop() {

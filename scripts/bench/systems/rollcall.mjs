@@ -222,6 +222,7 @@ class Rollcall {
         path: services.Catalog.Subscribe.path,
         message: codec('SubscribeRequest').encode({ service: SERVICE }),
       },
+      library: { kind: 'sdk', service: SERVICE },
       events: {
         kind: 'events',
         addresses: this.members.map(({ http }) => http),

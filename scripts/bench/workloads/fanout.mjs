@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { canAge } from '../aging.mjs';
 import { quantile, startGenerator } from '../generators/generator.mjs';
+import { prepareZooKeeperFanout } from '../systems/zookeeper-client.mjs';
 import { monotonicMs, residentMb } from '../usage.mjs';
 
 const SUBSCRIBERS = fileURLToPath(new URL('../generators/subscribers.mjs', import.meta.url));
@@ -14,58 +15,76 @@ const PROCESSES_MIN = 2;
 const SUBSCRIBERS_PER_PROCESS = 1000;
 const REST_MS = 1_000;
 const HOURS = 7;
-/** That follow at once upon the first one after an idle hour. */
-const FOLLOWING = 7;
+const HUNDREDTH = 100;
 const PROBES = new Map([[1000, { goal: 'p50 ≤ 25 ms' }]]);
 /** Beside as many subscribers, in the same round: what one may take follows from the other. */
 const EVENT_STREAMS = 1000;
 
+/** How subscribers follow, and who can be followed that way. */
+const WAYS = [
+  { way: 'subscription', who: 'subscribers', systems: ['rollcall', 'etcd'] },
+  { way: 'library', who: 'callbacks of a library', systems: ['rollcall', 'etcd'] },
+  {
+    way: 'zookeeper',
+    who: "watchers over ZooKeeper's protocol",
+    systems: ['rollcall', 'zookeeper'],
+  },
+];
+const IN_MS = { unit: 'ms', better: 'lower' };
+
 export const fanout = {
   name: 'fanout',
-  systems: ['rollcall', 'etcd'],
+  systems: ['rollcall', 'etcd', 'zookeeper'],
   cases: ({ watchers }) => [
-    ...watchers.map((count) => ({
-      label: `${count} subscribers, all hold it`,
-      unit: 'ms',
-      better: 'lower',
-      goal: PROBES.get(count)?.goal,
-      run: (context) => run({ ...context, count, measure }),
-    })),
+    ...WAYS.flatMap(({ way, who, systems }) =>
+      watchers.map((count) => ({
+        ...IN_MS,
+        label: `${count} ${who}, all hold it`,
+        systems,
+        goal: way === 'subscription' ? PROBES.get(count)?.goal : undefined,
+        run: (context) => run({ ...context, count, measure, way }),
+      })),
+    ),
     ...watchers
       .filter((count) => count === EVENT_STREAMS)
       .map((count) => ({
+        ...IN_MS,
         label: `${count} event streams over HTTP, all hold it`,
         systems: ['rollcall'],
-        unit: 'ms',
-        better: 'lower',
         goal: `≤ 1.5 × ${count} subscribers`,
         run: (context) => run({ ...context, count, measure, way: 'events' }),
       })),
-    {
-      label: `${watchers[0]} subscribers, the first change after an idle hour`,
+    ...WAYS.map(({ way, who, systems }) => ({
+      ...IN_MS,
+      label: `${watchers[0]} ${who}, the first change after an idle minute`,
+      systems,
+      run: (context) => run({ ...context, count: watchers[0], measure: measureAfterMinute, way }),
+    })),
+    ...WAYS.map(({ way, who }) => ({
+      ...IN_MS,
+      label: `${watchers[0]} ${who}, the first change after an idle hour`,
       systems: canAge ? ['rollcall'] : [],
-      unit: 'ms',
-      better: 'lower',
-      run: (context) => run({ ...context, count: watchers[0], measure: measureRested }),
-    },
+      goal: '≤ 1.5 × the hundredth',
+      run: (context) => run({ ...context, count: watchers[0], measure: measureAfterHours, way }),
+    })),
   ],
 };
 
-async function run({ system, settings, metered, count, measure, way = 'subscription' }) {
+async function run({ system, settings, metered, count, measure, way }) {
   const processes = Math.max(PROCESSES_MIN, Math.ceil(count / SUBSCRIBERS_PER_PROCESS));
   const generators = Array.from({ length: processes }, () => startGenerator(SUBSCRIBERS));
   const all = (request) => Promise.all(generators.map((one, i) => one.ask(request(i))));
-  const roll = await system.prepareFanout();
+  const roll = await (way === 'zookeeper'
+    ? prepareZooKeeperFanout(system)
+    : system.prepareFanout());
   const { addresses = system.endpoints, ...asked } = roll[way];
-  const subscription = { ...asked, message: toText(asked.message) };
+  const subscription = { ...asked, message: toText(asked.message ?? '') };
   try {
     const shareOf = (i) => Math.floor((count + i) / processes);
     const emptyMb = heldMb(system);
     await all((i) => ({ step: 'open', addresses, count: shareOf(i), subscription }));
     const perSubscriberKb = ((heldMb(system) - emptyMb) * 1000) / count;
-    const found = await metered(() =>
-      measure({ system, all, roll, count, changes: settings.changes }),
-    );
+    const found = await metered(() => measure({ ...settings, system, all, roll, count }));
     return { ...found, details: { ...found.details, perSubscriberKb } };
   } finally {
     await Promise.all(generators.map((one) => one.end()));
@@ -96,20 +115,28 @@ async function measure({ all, roll, count, changes }) {
   };
 }
 
-/** Beside it the last of the changes that follow at once. */
-async function measureRested({ system, all, roll }) {
+async function measureAfterMinute({ all, roll, minuteSeconds }) {
+  await changeOnce({ all, roll, marker: 'before-' });
+  await sleep(minuteSeconds * 1000);
+  const { times } = await changeOnce({ all, roll, marker: 'minute-' });
+  return { value: times.at(-1), details: {}, generatorCpu: 0 };
+}
+
+/** Beside it the changes around the hundredth, each after the same short rest: only the hour makes the difference. */
+async function measureAfterHours({ system, all, roll }) {
+  const lastOf = async (marker, restMs) => {
+    await sleep(restMs);
+    return (await changeOnce({ all, roll, marker })).times.at(-1);
+  };
   const [firsts, laters] = [[], []];
+  for (let i = 0; i < HUNDREDTH - HOURS; i++) await lastOf(`early-${i}-`, 0);
+  for (let i = 0; i < HOURS; i++) laters.push(await lastOf(`later-${i}-`, REST_MS));
   for (let hour = 0; hour < HOURS; hour++) {
     await system.rest();
-    await sleep(REST_MS);
-    for (let i = 0; i <= FOLLOWING; i++) {
-      const { times } = await changeOnce({ all, roll, marker: `hour-${hour}-${i}-` });
-      if (i === 0) firsts.push(times.at(-1));
-      else if (i === FOLLOWING) laters.push(times.at(-1));
-    }
+    firsts.push(await lastOf(`hour-${hour}-`, REST_MS));
   }
   for (const values of [firsts, laters]) values.sort((a, b) => a - b);
-  const details = { longestMs: firsts.at(-1), laterMs: quantile(laters, 0.5) };
+  const details = { longestMs: firsts.at(-1), hundredthMs: quantile(laters, 0.5) };
   return { value: quantile(firsts, 0.5), details, generatorCpu: 0 };
 }
 
