@@ -45,8 +45,10 @@ export class MassLosses {
   readonly #back = new Set<string>();
   /** Who left on purpose, and when: until the leader has looked again, the share is of a roll with them. */
   readonly #left: { readonly path: string; readonly atMs: number }[] = [];
-  /** When a suspect was claimed or removed last. */
-  #claimedMs = Number.NEGATIVE_INFINITY;
+  /** The keeper of each suspect, by its path. */
+  readonly #keeperOf = new Map<string, number>();
+  /** By keeper: when one of its suspects was claimed or removed last. */
+  readonly #claimedMs = new Map<number, number>();
 
   constructor(problem: Problem) {
     this.#problem = problem;
@@ -56,9 +58,14 @@ export class MassLosses {
     const entries = new Map(truth.entries?.map((entry) => [entry.revision, entry]));
     for (const { revision, events } of truth.batches)
       for (const event of events) this.#heed(event, entries.get(revision)!);
-    const isSettled = judged.ledFromMs <= judged.nowMs - SLACK_MS;
+    if (judged.ledFromMs > judged.nowMs - SLACK_MS) return;
+    for (const { session, paths } of tree.keepers()) {
+      const isSeen = (this.#claimedMs.get(session) ?? 0) <= judged.nowMs - SLACK_MS;
+      if (paths.length === 0 && isSeen)
+        this.#problem(`M2: keeper ${session} has nobody left, and lives`);
+    }
     const lost = [...this.#lost.values()];
-    if (!isSettled || lost.some(({ atMs }) => atMs > judged.nowMs - SLACK_MS)) return;
+    if (lost.some(({ atMs }) => atMs > judged.nowMs - SLACK_MS)) return;
     const time = Math.max(judged.leaderMs, truth.entries?.at(-1)?.time ?? 0);
     const recent = lost.filter(
       (one) => one.time > time - WINDOW_MS && one.revision > judged.knownFrom,
@@ -67,9 +74,6 @@ export class MassLosses {
     this.#judge({ lost: recent, left });
     const services = new Set(recent.map(({ path }) => parentPath(path)!));
     for (const service of services) this.#judge({ lost: recent, left }, service);
-    if (this.#claimedMs > judged.nowMs - SLACK_MS) return;
-    for (const { session, paths } of tree.keepers())
-      if (paths.length === 0) this.#problem(`M2: keeper ${session} has nobody left, and lives`);
   }
 
   #judge(
@@ -97,7 +101,10 @@ export class MassLosses {
   ): void {
     const { type, path, cause, data, revision } = event;
     if (!isInstancePath(path) || decodePlace(data) === undefined) return;
-    if (this.#lost.get(path)?.isGone === false) this.#claimedMs = atMs;
+    const keeper = this.#keeperOf.get(path);
+    if (keeper !== undefined) this.#claimedMs.set(keeper, atMs);
+    if (cause === 'loss' && type !== 'deleted') this.#keeperOf.set(path, event.stat.owner);
+    else if (type === 'deleted' || event.stat.owner !== keeper) this.#keeperOf.delete(path);
     if (type === 'deleted') {
       this.#there.delete(path);
       this.#back.delete(path);

@@ -6,19 +6,21 @@ import { expect, it } from 'vitest';
 import { statFrom } from '../../../../src/rpc/convert.js';
 import type { KeeperView } from '../../../../src/tree/view.js';
 import type { Cause, EventBatch, EventType } from '../../../../src/types/event.js';
-import { asRevision } from '../../../../src/types/ids.js';
+import { asRevision, asSessionId } from '../../../../src/types/ids.js';
 import { instanceNode } from '../../../support/instance.js';
 import type { Truth } from '../history.js';
 import { MassLosses } from '../inside/mass-losses.js';
 import { Setting } from './setting.js';
 
 const HOUR_MS = 3_600_000;
+const KEEPER = 9;
 const IDS = ['a', 'b', 'c'];
 
 function batch(number: number, type: EventType, id: string, cause: Cause): EventBatch {
   const revision = asRevision(number);
   const node = instanceNode({ id });
-  const event = { type, cause, revision, ordinal: 0, aclId: 0, ...node, stat: statFrom(undefined) };
+  const stat = { ...statFrom(undefined), owner: asSessionId(cause === 'loss' ? KEEPER : 0) };
+  const event = { type, cause, revision, ordinal: 0, aclId: 0, ...node, stat };
   return { revision, events: [event] };
 }
 
@@ -30,7 +32,7 @@ function found(batches: readonly EventBatch[], times: readonly number[], nowMs: 
   const truth = { batches, entries } as unknown as Truth;
   const setting = new Setting();
   const judged = { nowMs, ledFromMs: 0, knownFrom: 0, leaderMs: 0 };
-  const keeper = { session: 9, paths: [] } as unknown as KeeperView;
+  const keeper = { session: KEEPER, paths: [] } as unknown as KeeperView;
   new MassLosses(setting.problem).final(truth, { keepers: () => [keeper] }, judged);
   return setting.found;
 }
@@ -52,4 +54,10 @@ it('tells of a keeper without suspects once the leader has had time to see it (M
   const claimed = batch(5, 'changed', 'a', 'takeover');
   expect(found([...registered, lost, claimed], [], 4_010)).toBe('');
   expect(found([...registered, lost, claimed], [], 7_000)).toMatch(/M2: keeper 9 has nobody/);
+});
+
+it('tells of it also while other servers are still being lost (M2)', () => {
+  const emptied = [batch(4, 'changed', 'a', 'loss'), batch(5, 'changed', 'a', 'takeover')];
+  const later = [batch(6, 'changed', 'b', 'client'), batch(7, 'deleted', 'c', 'expiry')];
+  expect(found([...registered, ...emptied, ...later], [], 7_000)).toMatch(/M2: keeper 9/);
 });

@@ -4,12 +4,33 @@
  */
 import type { Fleet, SimCluster } from '../../parts.js';
 import type { SimMember } from '../../sim-member.js';
+import type { SeededRandom } from '../../world.js';
 import { clientNetOf } from '../net/client-net.js';
 import { Callers } from './callers.js';
 import { Polls } from './polls.js';
 import { KeptServer, SERVICE } from './server.js';
 
-export function createKeptFleet(cluster: SimCluster): Fleet {
+/** Longer than the longest ttl. */
+const OUTAGE_MS = 4_000;
+
+/**
+ * In every second run all servers fall silent together, and then come back. Faults alone lose too many at once in one run
+ * of twenty-five, and hardly ever let a suspect claim its place.
+ */
+function drawOutage({ world }: SimCluster, random: SeededRandom): () => boolean {
+  if (random.below(2) === 0) return () => false;
+  // The faults end meanwhile: each new leader starts all countdowns anew, so under faults nobody would expire.
+  const afterMs = 4_000 + random.below(1_500);
+  let fromMs: number | undefined;
+  return () => {
+    const nowMs = world.nowMs();
+    fromMs ??= nowMs + afterMs;
+    return nowMs >= fromMs && nowMs < fromMs + OUTAGE_MS;
+  };
+}
+
+export function createKeptFleet(cluster: SimCluster, chance: SeededRandom): Fleet {
+  const isCutOff = drawOutage(cluster, chance);
   clientNetOf(cluster);
   const polls = new Polls(cluster);
   const callers = new Callers(cluster);
@@ -29,7 +50,7 @@ export function createKeptFleet(cluster: SimCluster): Fleet {
     create: (name, random) => {
       polls.isOn = true;
       callers.isOn = true;
-      return new KeptServer(cluster, name, random);
+      return new KeptServer(cluster, name, random, isCutOff);
     },
   };
 }

@@ -23,6 +23,7 @@ export class KeptServer implements SimProgram {
   readonly #ttlMs: number;
   readonly #cluster: SimCluster;
   readonly #random: SeededRandom;
+  readonly #isCutOff: () => boolean;
   readonly #net: ClientNet;
   readonly #process: SimProcess;
   readonly #time: Time;
@@ -36,12 +37,13 @@ export class KeptServer implements SimProgram {
   #isLeaving = false;
   isGone = false;
 
-  constructor(cluster: SimCluster, name: string, random: SeededRandom) {
+  constructor(cluster: SimCluster, name: string, random: SeededRandom, isCutOff: () => boolean) {
     const { world } = cluster;
     this.name = name;
     this.#ttlMs = random.pick([2_000, 3_000]);
     this.#cluster = cluster;
     this.#random = random;
+    this.#isCutOff = isCutOff;
     this.#net = clientNetOf(cluster);
     this.#process = new SimProcess(world);
     const clock = { nowMs: () => world.nowMs(), wallMs: () => world.wallMs(), rate: 1 };
@@ -51,7 +53,7 @@ export class KeptServer implements SimProgram {
   }
 
   start(): void {
-    const act = (): void => void this.#act();
+    const act = (): void => void (this.#isCutOff() || this.#act());
     this.#process.run(act);
     this.#process.every(this.#ttlMs / 3, act);
   }
