@@ -27,8 +27,18 @@ const RESULT: Field<TransactResult> = {
 
 const OUTCOME = layouts<'type', Outcome>('type', {
   refused: REFUSED,
-  created: { path: PATH, stat: STAT },
-  set: { stat: STAT },
+  // These two are kept for nearly every write of a session, so they are written by hand.
+  created: {
+    write: (writer, { path, stat }) => {
+      writer.text(path);
+      writeStat(stat, writer);
+    },
+    read: (reader) => ({ type: 'created', path: PATH.read(reader), stat: readStat(reader) }),
+  },
+  set: {
+    write: (writer, { stat }) => writeStat(stat, writer),
+    read: (reader) => ({ type: 'set', stat: readStat(reader) }),
+  },
   deleted: {},
   transacted: { results: listOf(RESULT, 1, TRANSACTION_OPERATIONS_MAX) },
   attached: { session: COUNT, epoch: COUNT, timeoutMs: COUNT, graceMs: COUNT, lastSeq: COUNT },

@@ -7,7 +7,7 @@ import { type History, historyFrom } from '../types/history.js';
 import { asIndex, asMemberId, asTerm, NO_INDEX, NO_TERM } from '../types/ids.js';
 import { PEER_TEXT_BYTES_MAX } from '../types/limits.js';
 import type { EntryBatch, Run } from '../types/log.js';
-import type { Append, AppendResponse, RaftMessage } from '../types/message.js';
+import type { Append, AppendResponse, Commit, RaftMessage } from '../types/message.js';
 import {
   PEER_PROOFS,
   type PeerHello,
@@ -144,6 +144,20 @@ const APPEND_RESPONSE: Field<AppendResponse> = {
   }),
 };
 
+const COMMIT: Field<Commit> = {
+  write: (writer, message) => {
+    writeAddress(writer, message);
+    writer.varint(message.index);
+    writer.varint(message.indexTerm);
+  },
+  read: (reader) => ({
+    type: 'commit',
+    ...readAddress(reader),
+    index: asIndex(reader.varint()),
+    indexTerm: asTerm(reader.varint()),
+  }),
+};
+
 const RAFT_MESSAGE = layouts<'type', RaftMessage>('type', {
   voteRequest: { ...ADDRESS, pre: FLAG, lastIndex: COUNT, lastTerm: COUNT, transfer: FLAG },
   voteResponse: { ...ADDRESS, pre: FLAG, granted: FLAG },
@@ -155,7 +169,7 @@ const RAFT_MESSAGE = layouts<'type', RaftMessage>('type', {
   readResponse: { ...ADDRESS, id: COUNT, index: COUNT },
   installSnapshot: { ...ADDRESS, snapshot: SNAPSHOT },
   timeoutNow: ADDRESS,
-  commit: { ...ADDRESS, index: COUNT, indexTerm: COUNT },
+  commit: COMMIT,
 });
 
 export function encodeMessage(message: RaftMessage, writer: ByteWriter): void {
@@ -200,7 +214,10 @@ const BATCH: Field<EntryBatch> = {
 const SESSIONS = listOf(layout<SessionEpoch>({ session: COUNT, epoch: COUNT }), 2);
 
 const PEER_MESSAGE = layouts<'type', PeerMessage>('type', {
-  raft: { message: { write: RAFT_MESSAGE.write, read: readMessage } },
+  raft: {
+    write: (writer, { message }) => RAFT_MESSAGE.write(writer, message),
+    read: (reader) => ({ type: 'raft', message: readMessage(reader) }),
+  },
   forward: { boot: COUNT, first: COUNT, batch: BATCH },
   forwardReply: { boot: COUNT, next: COUNT, accepting: FLAG },
   sessionReport: { number: COUNT, touched: SESSIONS, closed: SESSIONS },
