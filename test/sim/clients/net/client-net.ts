@@ -44,7 +44,7 @@ const KEEPALIVES: readonly Keepalive[] = [
 ];
 
 export class ClientNet {
-  readonly #cluster: SimCluster;
+  readonly cluster: SimCluster;
   readonly #random: SeededRandom;
   readonly #keepalive: Keepalive;
   readonly #hosts = new Map<string, Host>();
@@ -57,7 +57,7 @@ export class ClientNet {
   stillUntilMs = 0;
 
   constructor(cluster: SimCluster) {
-    this.#cluster = cluster;
+    this.cluster = cluster;
     this.#random = cluster.world.stream('client net');
     this.#keepalive = this.#random.pick(KEEPALIVES);
     const host = () => {
@@ -74,7 +74,7 @@ export class ClientNet {
 
   /** Of the cluster that stands there now. */
   get history(): string {
-    return this.#cluster.history;
+    return this.cluster.history;
   }
 
   /** Those of clients that exist. */
@@ -121,7 +121,7 @@ export class ClientNet {
     endpoint: string,
     to: { readonly end: ClientEnd; readonly doorOf: (host: Host) => MemberDoor<E> | undefined },
   ): Link<E> {
-    const { world } = this.#cluster;
+    const { world } = this.cluster;
     const { process, peer } = caller;
     const { end, doorOf } = to;
     const host = this.#hosts.get(endpoint);
@@ -153,7 +153,7 @@ export class ClientNet {
   }
 
   #open(host: Host, life: Life): void {
-    const [world, random, keepalive] = [this.#cluster.world, this.#random, this.#keepalive];
+    const [world, random, keepalive] = [this.cluster.world, this.#random, this.#keepalive];
     const { member: service, process } = life;
     host.isDark = false;
     host.life = life;
@@ -163,7 +163,7 @@ export class ClientNet {
 
   #zookeeperOf(host: Host): ZooKeeperDoor | undefined {
     if (host.life === undefined || host.zookeeper !== undefined) return host.zookeeper;
-    const { world } = this.#cluster;
+    const { world } = this.cluster;
     const random = world.stream(`passwords ${host.member.name} ${world.nowMs()}`);
     const { member: service, process } = host.life;
     host.zookeeper = new ZooKeeperDoor({ world, random, service, process });
@@ -174,7 +174,7 @@ export class ClientNet {
     const key = `${name}>${endpoint}`;
     let path = this.#paths.get(key);
     if (path === undefined) {
-      const { world } = this.#cluster;
+      const { world } = this.cluster;
       path = { out: new Way(world, this.#random), back: new Way(world, this.#random) };
       this.#paths.set(key, path);
     }

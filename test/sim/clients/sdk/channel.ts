@@ -73,9 +73,10 @@ export class SimChannel implements Channel {
 
   open(handler: StreamHandler, history: string): ChannelStream {
     const id = this.#nextId++;
-    const { time, tap } = this.#terms;
+    const { time, tap, net } = this.#terms;
     const stream = new ClientStream({
       ...{ id, endpoint: this.endpoint, handler, time, tap: tap(), history, told: this.#told },
+      problem: net.cluster.problem,
       over: () => this.#over(id),
     });
     this.#add(id, stream);

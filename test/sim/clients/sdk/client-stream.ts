@@ -11,6 +11,7 @@ import type * as wire from '../../../../src/gen/index.js';
 import { services } from '../../../../src/rpc/definitions.js';
 import type { Outgoing } from '../../../../src/rpc/shapes.js';
 import type { Time } from '../../../../src/types/ports.js';
+import type { Problem } from '../../parts.js';
 import type { Link } from '../net/link.js';
 import { DROPPED } from './asked-call.js';
 import type { MemberEnd } from './member-end.js';
@@ -31,6 +32,7 @@ interface StreamTerms {
   /** For which it is meant. */
   readonly history: string;
   readonly told: ToldHistory;
+  readonly problem: Problem;
 }
 
 export class ClientStream implements ChannelStream {
@@ -48,13 +50,15 @@ export class ClientStream implements ChannelStream {
   }
 
   begin(link: Link<MemberEnd>): void {
-    const { id, handler, tap, history, told } = this.#terms;
+    const { id, handler, tap, history, told, problem } = this.#terms;
     const { path, responseDeserialize } = services.Sessions.Stream;
     this.#link = link;
     const end = {
       message: (bytes: Buffer) => {
         if (this.#isClosed) return;
         const frame = responseDeserialize(bytes);
+        if (history !== '' && frame.history !== '' && frame.history !== history)
+          problem(`H2: a stream that was meant for ${history} is served by ${frame.history}`);
         tap.received(frame);
         told.heard(frame.history);
         handler.frame(frame);
