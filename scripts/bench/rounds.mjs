@@ -1,6 +1,7 @@
 /**
  * Runs the rounds. Each system is started afresh for each workload of each round, alone on the machine,
- * and the order of systems turns from round to round, so that drift of the machine hits all alike.
+ * and the order of systems turns from round to round, so that drift of the machine hits all alike. A workload that `isCold` gets
+ * a fresh system for each case, since one case would warm the next.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,7 +16,11 @@ export async function runRounds(options, { progress, print }) {
     for (const workload of options.workloads) {
       for (const name of systemsOf(workload, options.beside, round)) {
         progress(`round ${round + 1} of ${options.rounds}: ${workload.name}, ${name}`);
-        samples.push(...(await runSystem({ name, workload, round, options, progress, print })));
+        const all = casesOf({ name, workload, options });
+        for (const cases of workload.isCold ? all.map((one) => [one]) : [all])
+          samples.push(
+            ...(await runSystem({ name, workload, cases, round, options, progress, print })),
+          );
       }
     }
   }
@@ -27,8 +32,7 @@ function systemsOf({ systems }, beside, round) {
   return round % 2 === 0 ? asked : asked.reverse();
 }
 
-async function runSystem({ name, workload, round, options, progress, print }) {
-  const cases = casesOf({ name, workload, options });
+async function runSystem({ name, workload, cases, round, options, progress, print }) {
   if (cases.length === 0) return [];
   const profile = profileFor({ name, workload, round, options });
   let samples = [];

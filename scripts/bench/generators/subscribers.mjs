@@ -10,7 +10,7 @@ import { monotonicMs } from '../usage.mjs';
 import { ownCpu, serveSteps } from './generator.mjs';
 
 /**
- * By kind: how many subscribers share a connection, and how one is made. `open` answers a function that adds a subscriber, which
+ * By kind: how many subscribers share a connection at most, and how one is made. `open` answers a function that adds a subscriber, which
  * calls `hear` once it follows, and then with the bytes of all that it is told.
  */
 const KINDS = {
@@ -36,7 +36,9 @@ let failure;
 
 /** Resolves when every subscriber follows. */
 async function open({ addresses, count, subscription }) {
-  const { share, open: openConnection } = KINDS[subscription.kind];
+  const { share: shareMax, open: openConnection } = KINDS[subscription.kind];
+  // A few subscribers are spread over the members, too.
+  const share = Math.min(shareMax, Math.ceil(count / addresses.length));
   for (let i = 0; subscribers < count; i++) {
     const add = await openConnection(addresses[i % addresses.length], subscription);
     for (let left = Math.min(share, count - subscribers); left > 0; left--) add(newSubscriber());

@@ -34,6 +34,7 @@ const IN_MS = { unit: 'ms', better: 'lower' };
 
 export const fanout = {
   name: 'fanout',
+  isCold: true,
   systems: ['rollcall', 'etcd', 'zookeeper'],
   cases: ({ watchers }) => [
     ...WAYS.flatMap(({ way, who, systems }) =>
@@ -62,7 +63,7 @@ export const fanout = {
     })),
     ...WAYS.map(({ way, who }) => ({
       ...IN_MS,
-      label: `${watchers[0]} ${who}, the first change after an idle hour`,
+      label: `${watchers[0]} ${who}, the first change after an idle hour of the members`,
       systems: canAge ? ['rollcall'] : [],
       goal: '≤ 1.5 × the hundredth',
       run: (context) => run({ ...context, count: watchers[0], measure: measureAfterHours, way }),
