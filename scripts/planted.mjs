@@ -81,13 +81,10 @@ async function plant({ worlds, simulator }, bug) {
   const build = copyBuild(compiled, `rollcall-planted-${bug.name}`);
   try {
     for (const edit of bug.edits) applyPatch(build, { name: bug.name, ...edit });
-    if (bug.world !== undefined) {
-      const found = await searched(build, bug.world);
-      report(bug, found);
-      return { bug, found };
-    }
-    const seeds = Array.from({ length: bug.seedsMax }, (_, i) => 1 + i);
-    const found = await firstViolation(build, seeds);
+    const seeds = Array.from({ length: bug.seedsMax ?? 0 }, (_, i) => 1 + i);
+    const found = await (bug.world === undefined
+      ? firstViolation(build, seeds)
+      : searched(build, bug.world));
     report(bug, found);
     return { bug, found: isMisfit(found) ? undefined : found };
   } finally {

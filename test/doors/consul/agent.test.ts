@@ -167,4 +167,5 @@ test('a caller whose connection is gone before it is accepted has no address, an
   const codes = () =>
     counted.mock.calls.filter(([name]) => name.includes('maintenance')).map(([, code]) => code);
   await expect.poll(codes).toEqual(['OK']);
+  expect((await own.roll.instances('of-the-sdk')).instances).toMatchObject([{ state: 'UP' }]);
 });

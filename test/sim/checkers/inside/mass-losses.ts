@@ -54,12 +54,13 @@ export class MassLosses {
     this.#problem = problem;
   }
 
-  final(truth: Truth, tree: Pick<Tree, 'keepers'>, judged: Judged): void {
+  final(truth: Truth, tree: Pick<Tree, 'keepers' | 'revision'>, judged: Judged): void {
     const entries = new Map(truth.entries?.map((entry) => [entry.revision, entry]));
     for (const { revision, events } of truth.batches)
       for (const event of events) this.#heed(event, entries.get(revision)!);
     if (judged.ledFromMs > judged.nowMs - SLACK_MS) return;
-    for (const { session, paths } of tree.keepers()) {
+    // A claim that is committed and not yet applied has emptied its keeper, and is not among the events.
+    for (const { session, paths } of truth.to < tree.revision ? [] : tree.keepers()) {
       const isSeen = (this.#claimedMs.get(session) ?? 0) <= judged.nowMs - SLACK_MS;
       if (paths.length === 0 && isSeen)
         this.#problem(`M2: keeper ${session} has nobody left, and lives`);

@@ -29,11 +29,12 @@ function found(batches: readonly EventBatch[], times: readonly number[], nowMs: 
   const entries = batches.map(({ revision }, i) => ({
     ...{ revision, appliedMs: 1_000 * i, time: times[i] ?? 0 },
   }));
-  const truth = { batches, entries } as unknown as Truth;
+  const { revision } = batches.at(-1)!;
+  const truth = { batches, entries, to: revision } as unknown as Truth;
   const setting = new Setting();
   const judged = { nowMs, ledFromMs: 0, knownFrom: 0, leaderMs: 0 };
   const keeper = { session: KEEPER, paths: [] } as unknown as KeeperView;
-  new MassLosses(setting.problem).final(truth, { keepers: () => [keeper] }, judged);
+  new MassLosses(setting.problem).final(truth, { keepers: () => [keeper], revision }, judged);
   return setting.found;
 }
 
