@@ -1,9 +1,10 @@
 /** Goal: a view that takes a member long costs it no more, however many ask meanwhile. */
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { createApi } from '../../../../src/doors/http/api.js';
 import { Makings, type Wanted } from '../../../../src/doors/http/page/makings.js';
 import { systemPorts } from '../../../../src/doors/ports.js';
 import { PAGE_MAKINGS_MAX } from '../../../../src/types/limits.js';
+import { PATIENCE_MS } from '../../../support/patience.js';
 import { memberWith } from '../../member.js';
 import { HttpHarness } from '../asking.js';
 
@@ -29,6 +30,35 @@ test('who asks while a view is made, for however long, gets that one', async () 
   expect(await makings.look(wanted)).not.toBe(await first);
   makings.close();
   close();
+});
+
+// The test holds the clock: a view rests for as long as its making took processor time, so no fixed wait is long enough.
+test('a page is told what somebody else has asked for before it', async () => {
+  const { service } = member.harness.member;
+  const { parts, close } = createApi({ ...memberWith({}), service });
+  let nowMs = 0;
+  const timers = new Set<() => void>();
+  const after = (_ms: number, run: () => void) => {
+    timers.add(run);
+    return () => void timers.delete(run);
+  };
+  const ports = { ...systemPorts, nowMs: () => nowMs, after };
+  const makings = new Makings({ ...parts, context: { ...parts.context, ports } });
+  const looker = { party: { identities: [], namespace: '' }, isHere: true };
+  const wanted: Wanted = { name: 'services', query: {}, looker, holder: 'ip:10.0.0.1' };
+  const told: unknown[] = [];
+  makings.follow(wanted, { show: ({ tag }) => told.push(tag), fail: (error) => told.push(error) });
+  const first = await makings.look(wanted);
+  await member.put('/services/web/instances/asked-for?ttl=15s', { port: 80, address: '10.0.0.1' });
+  nowMs = 3_600_000;
+  const second = await makings.look(wanted);
+  expect(second.tag).not.toBe(first.tag);
+  expect(told).toEqual([first.tag]);
+  for (const ring of [...timers]) ring();
+  await vi.waitFor(() => expect(told).toEqual([first.tag, second.tag]), PATIENCE_MS);
+  makings.close();
+  close();
+  await member.delete('/services/web/instances/asked-for');
 });
 
 test('who looks at hundreds of different views leaves room for others', async () => {

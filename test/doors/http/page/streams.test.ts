@@ -70,19 +70,6 @@ test('all who look at the same are told the same, twice a second at most', async
   }
 });
 
-test('a page is told what somebody else has asked for before it', async () => {
-  const page = await Page.open('services');
-  await vi.waitFor(() => expect(page.tags).not.toEqual([]), PATIENCE_MS);
-  // Nothing is made any more, since nothing has changed: the next who asks has it made.
-  await new Promise((resolve) => setTimeout(resolve, 2 * PAGE_PAUSE_MS));
-  const before = `"${page.tags.at(-1)}"`;
-  await register('asked-for');
-  const { headers } = await fetch(`${member.base}/ui/views/services`);
-  expect(headers.get('etag')).not.toBe(before);
-  await vi.waitFor(() => expect(`"${page.tags.at(-1)}"`).toBe(headers.get('etag')), PATIENCE_MS);
-  page.answer.destroy();
-});
-
 test('a page that has not changed is not sent again', async () => {
   const first = await fetch(`${member.base}/ui/views/cluster`);
   const etag = first.headers.get('etag')!;

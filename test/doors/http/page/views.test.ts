@@ -9,6 +9,8 @@ import { Harness } from '../../grpc/harness.js';
 let harness: Harness;
 let base: string;
 beforeAll(async () => {
+  // A view rests for as long as its making took processor time: on a busy machine a test would be shown one from long before.
+  vi.spyOn(process, 'cpuUsage').mockReturnValue({ user: 0, system: 0 });
   harness = await Harness.start({ further: [openHttpDoor] });
   base = `http://${harness.member.doors[1]!.address}`;
 });
