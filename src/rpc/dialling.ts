@@ -63,8 +63,11 @@ class Attempts {
 
 type Make = experimental.ChannelControlHelper['createSubchannel'];
 
-/** Makes connections that are given up together with the attempt that is under way. */
-function endingWithAttempt({ connectivityState, experimental }: GrpcJs, make: Make): Make {
+/**
+ * Answers how to make connections that are given up together with the attempt that is under way. It is called once for each copy
+ * of grpc-js: with a class for each client, the engine would have to learn every one of them.
+ */
+function endingWithAttempt({ connectivityState, experimental }: GrpcJs): (make: Make) => Make {
   class Ending extends experimental.BaseSubchannelWrapper {
     readonly #attempts: Attempts;
 
@@ -88,7 +91,7 @@ function endingWithAttempt({ connectivityState, experimental }: GrpcJs, make: Ma
       super.unref();
     }
   }
-  return (given, options) => {
+  return (make) => (given, options) => {
     const address = { ...given };
     const connection = make(address, options);
     const real = connection.getRealSubchannel();
@@ -112,9 +115,10 @@ export function dialledWhileWanted(grpc: GrpcJs): { readonly 'grpc.service_confi
 function register(grpc: GrpcJs): void {
   const { experimental } = grpc;
   const first = experimental.parseLoadBalancingConfig({ pick_first: {} });
+  const ending = endingWithAttempt(grpc);
   class WhileWanted extends experimental.ChildLoadBalancerHandler {
     constructor(channel: experimental.ChannelControlHelper) {
-      const make = endingWithAttempt(grpc, (...terms) => channel.createSubchannel(...terms));
+      const make = ending((...terms) => channel.createSubchannel(...terms));
       const createSubchannel: Make = (...terms) => whileWanted(grpc, make(...terms));
       super(experimental.createChildChannelControlHelper(channel, { createSubchannel }));
     }
