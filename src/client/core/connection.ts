@@ -422,7 +422,7 @@ export class Connection {
     if (!wasStill) this.#outbox.expire(nowMs, this.#tooLate);
     if (this.hasEnded()) return;
     this.#stream.checkSilence(nowMs, this.#isAwaiting);
-    this.#checkMember(nowMs);
+    this.#checkMember(nowMs, wasStill);
     if (this.#isWanted || this.#state === 'closing') this.#usedAtMs = nowMs;
     if (nowMs - this.#usedAtMs >= IDLE_MS_MAX) this.rest();
     this.#flush();
@@ -433,12 +433,14 @@ export class Connection {
   }
 
   /** A member that is relied on and says nothing is asked for an answer: one that hangs gives none, and is left. */
-  #checkMember(nowMs: number): void {
+  #checkMember(nowMs: number, wasStill: boolean): void {
     const hasWatches = this.watches.size > 0;
     if (hasWatches) this.watches.checkAge();
     const isReliedOn = hasWatches || nowMs >= this.keeper.doubtDueMs;
     const isQuiet = nowMs >= this.#stream.heard.quietAtMs && !this.#isAwaiting;
     if (!isReliedOn || !isQuiet || !this.#stream.isOpen) return;
+    // Its answer may lie there unread, and a process that is behind is not helped by more to do. The next look comes soon.
+    if (wasStill) return;
     this.#outbox.add(new Operation<unknown>(planProbe(), PROBE_ANSWER_MS), nowMs);
   }
 

@@ -15,7 +15,7 @@ import type { Endpoints } from './endpoints.js';
 import { lost, stranger } from './operation.js';
 import { FirstContact, OwnCluster } from './own-cluster.js';
 import { StateCell } from './states.js';
-import { Alarm } from './time.js';
+import { Alarm, LATE_MS } from './time.js';
 
 export interface LinksOptions {
   readonly endpoints: Endpoints;
@@ -61,6 +61,15 @@ interface Link {
   readonly settled: () => void;
 }
 
+/** The empty place beside the connection in use. */
+interface Vacancy {
+  readonly current: Link;
+  /** When it is to be filled. */
+  readonly dueMs: number;
+  /** The connection in use serves well, so nothing depends on another one. */
+  readonly canWait: boolean;
+}
+
 export class Links {
   readonly state = new StateCell<ClientState>('IDLE');
   readonly cluster: OwnCluster;
@@ -71,6 +80,8 @@ export class Links {
   readonly #alarm: Alarm;
   /** When the place of the warm one may be filled. */
   #refillDueMs = Number.NEGATIVE_INFINITY;
+  /** The member in use has given reason for doubt since the last refill was planned. */
+  #isHurried = false;
   #learnedAtMs = Number.NEGATIVE_INFINITY;
   /** Until it is over. */
   #contact: FirstContact | undefined;
@@ -85,7 +96,7 @@ export class Links {
 
   constructor(options: LinksOptions) {
     this.#options = options;
-    this.#alarm = new Alarm(options.time, () => this.#keepWarm());
+    this.#alarm = new Alarm(options.time, (_, lateMs) => this.#onAlarm(lateMs));
     this.cluster = new OwnCluster(options);
     if (options.endpoints.all.length > 1) this.#begin();
   }
@@ -115,6 +126,7 @@ export class Links {
     const nowMs = this.#options.time.nowMs();
     // Drawn once: the soonest of many draws would be at once, for everybody.
     if (this.#refillDueMs > nowMs + HURRIED_WITHIN_MS) this.#refillLater(nowMs, HURRIED_WITHIN_MS);
+    this.#isHurried = true;
     const warm = this.#warm;
     if (warm === undefined) this.#keepWarm();
     else if (!warm.isConnected && nowMs - warm.sinceMs >= this.connectMsMax)
@@ -271,6 +283,7 @@ export class Links {
 
   #refillLater(nowMs: number, withinMs = REFILL_WITHIN_MS): void {
     this.#refillDueMs = nowMs + this.#options.random.below(withinMs);
+    this.#isHurried = false;
   }
 
   #dialNext(nowMs: number): Link | number {
@@ -383,15 +396,42 @@ export class Links {
     this.#keepWarm();
   }
 
-  #keepWarm(): void {
+  /** Undefined while there is no connection in use, or one beside it. */
+  #vacancy(): Vacancy | undefined {
     const current = this.#current;
-    if (this.#warm !== undefined || current === undefined) return;
+    if (this.#warm !== undefined || current === undefined) return undefined;
+    if (current.isConnected && this.isSure)
+      return { current, dueMs: this.#refillDueMs, canWait: !this.#isHurried };
+    const isWanted = current.isConnected && this.#contact?.isUndecided === true;
+    const dueMs = isWanted ? Number.NEGATIVE_INFINITY : current.sinceMs + this.#aloneMs;
+    return { current, dueMs, canWait: false };
+  }
+
+  /** A connection that can wait is left to the alarm, which tells whether this process has time for it. */
+  #keepWarm(): void {
+    const vacancy = this.#vacancy();
+    if (vacancy === undefined) return;
     const nowMs = this.#options.time.nowMs();
-    const slowAtMs = current.sinceMs + this.#aloneMs;
-    const isUndecided = this.#contact?.isUndecided === true;
-    const spareMs = isUndecided ? nowMs : this.isSure ? this.#refillDueMs : slowAtMs;
-    const dueMs = current.isConnected ? spareMs : slowAtMs;
-    if (nowMs < dueMs) return this.#alarm.by(dueMs);
+    if (vacancy.canWait || nowMs < vacancy.dueMs) this.#alarm.by(Math.max(nowMs, vacancy.dueMs));
+    else this.#dialBeside(vacancy.current, nowMs);
+  }
+
+  /**
+   * A process whose timers ring late has too much to do. A spare connection can wait, and touches cannot: where thousands of
+   * clients share a process, their spare connections took the time that they needed to keep their sessions.
+   */
+  #onAlarm(lateMs: number): void {
+    const vacancy = this.#vacancy();
+    if (vacancy === undefined) return;
+    const nowMs = this.#options.time.nowMs();
+    const isDue = nowMs >= vacancy.dueMs;
+    const isPutOff = isDue && vacancy.canWait && lateMs >= LATE_MS;
+    if (isPutOff) this.#refillLater(nowMs);
+    if (isDue && !isPutOff) this.#dialBeside(vacancy.current, nowMs);
+    else this.#keepWarm();
+  }
+
+  #dialBeside(current: Link, nowMs: number): void {
     // Only now: when a member dies, all of its clients take another connection into use at once.
     if (current.heardAtMs !== undefined) this.#askMembers(current);
     const choice = this.#options.endpoints.chooseBeside(current.channel.endpoint, nowMs);

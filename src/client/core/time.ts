@@ -5,20 +5,21 @@ import type { Cancel, Time } from '../../types/ports.js';
 import { outside } from './context.js';
 
 /** An alarm that is so late was held up by this process, which stood still. */
-const LATE_MS = 20;
+export const LATE_MS = 20;
 
 /**
  * Wakes its owner no later than the earliest time asked for since the last wake-up. `wasStill`: what came while the process stood
- * still was not read yet, since timers ring before that. An alarm set for at once rings behind it.
+ * still was not read yet, since timers ring before that. An alarm set for at once rings behind it. `lateMs`: how long
+ * after its time it rings.
  */
 export class Alarm {
   readonly #time: Time;
-  readonly #wake: (wasStill: boolean) => void;
+  readonly #wake: (wasStill: boolean, lateMs: number) => void;
   #atMs = Number.POSITIVE_INFINITY;
   #wasStill = false;
   #cancel: Cancel | undefined;
 
-  constructor(time: Time, wake: (wasStill: boolean) => void) {
+  constructor(time: Time, wake: (wasStill: boolean, lateMs: number) => void) {
     this.#time = time;
     this.#wake = wake;
   }
@@ -41,9 +42,10 @@ export class Alarm {
 
   #ring(dueMs: number): void {
     this.stop();
+    const lateMs = this.#time.nowMs() - dueMs;
     // Not twice in a row: to a process that is always late, it would never be anything else.
-    this.#wasStill = !this.#wasStill && this.#time.nowMs() - dueMs >= LATE_MS;
-    this.#wake(this.#wasStill);
+    this.#wasStill = !this.#wasStill && lateMs >= LATE_MS;
+    this.#wake(this.#wasStill, lateMs);
   }
 }
 
