@@ -45,7 +45,8 @@ const REASON_MS_MAX = 200;
 const END_MS_MAX = 500;
 
 const OPTIONS: ChannelOptions = {
-  'grpc.keepalive_time_ms': 10_000,
+  // grpc-js pings a connection however much it is used. Every ten seconds, pings were half of all that an idle client sent.
+  'grpc.keepalive_time_ms': 30_000,
   // Members that fall silent are left much sooner, by what they owe an answer to. This ends what nobody uses, and must not end
   // what works: where the process stands still for longer than this, the alarm rings before the ping has left.
   'grpc.keepalive_timeout_ms': 20_000,

@@ -3,6 +3,7 @@ import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2';
 import { Worker } from 'node:worker_threads';
 import { Client, credentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { framed } from '../../../src/doors/grpc/wire/call.js';
 import { codec, services } from '../../../src/rpc/definitions.js';
 import { LinkProxy } from '../../support/proxy.js';
 import { standStillAtPing } from '../../support/standstill.js';
@@ -122,4 +123,22 @@ it('only a connection that says nothing is asked for a sign of life', async () =
   ]);
   expect(ofQuiet).toBeGreaterThan(1);
   expect(ofSpeaking).toBe(0);
+});
+
+it('a spare connection, which has no call, is asked later than one that has', async () => {
+  const order: string[] = [];
+  const open = async (name: string, path: string, body: Buffer) => {
+    const session = connectHttp2(`http://${harness.address}`);
+    onTestFinished(() => session.destroy());
+    session.on('ping', () => order.push(name));
+    const headers = { ':path': path, ':method': 'POST', 'content-type': 'application/grpc+proto' };
+    const call = session.request(headers).on('error', () => {});
+    call.end(framed(body));
+    await once(call, 'data');
+  };
+  await open('watching', services.Tree.Watch.path, codec('WatchRequest').encode({ path: '/' }));
+  await open('spare', services.Cluster.Status.path, Buffer.alloc(0));
+  order.length = 0;
+  await eventually(() => order.includes('spare'));
+  expect(order.indexOf('spare')).toBeGreaterThanOrEqual(2);
 });

@@ -32,6 +32,11 @@ import { roomOf } from './unsent-room.js';
 
 /** Looks at what has come, in the time for which a connection may say nothing. */
 const LOOKS = 4;
+/**
+ * A connection of a known client without a call may say nothing for so many times as long. No session and no watch depends on it,
+ * and the SDK pings its spare connection before then.
+ */
+const SPARE_PATIENCE = 4;
 /** The wait for an answer is cut into so many. */
 const ANSWER_STEPS = 4;
 
@@ -204,18 +209,20 @@ export class Connection implements CallConnection {
     const { bytesRead } = this.#socket;
     this.#quietLooks = bytesRead === this.#bytesRead ? this.#quietLooks + 1 : 0;
     this.#bytesRead = bytesRead;
-    if (this.#quietLooks >= LOOKS - 1) this.#ask();
-    else this.#timer = this.#lookLater();
+    const isSpare = this.#isKnown && this.#calls === 0;
+    if (this.#quietLooks >= (isSpare ? SPARE_PATIENCE : 1) * LOOKS - 1) this.#ask();
+    else this.#timer.refresh();
   }
 
   /** Something has waited for its client since the last look, and hardly anything went out. */
   #isUnread(): boolean {
-    const { bytesWritten } = this.#socket;
     const hasWaited = this.#owed;
-    const isRead = bytesWritten - this.#bytesWritten >= READ_BYTES_MIN;
     this.#owed = !roomOf(this).isEmpty;
+    if (!this.#owed) return false;
+    const { bytesWritten } = this.#socket;
+    const isRead = bytesWritten - this.#bytesWritten >= READ_BYTES_MIN;
     this.#bytesWritten = bytesWritten;
-    return hasWaited && this.#owed && !isRead;
+    return hasWaited && !isRead;
   }
 
   #ask(): void {

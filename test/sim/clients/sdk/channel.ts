@@ -22,7 +22,7 @@ import type { MemberEnd } from './member-end.js';
 import type { StreamTap } from './tap.js';
 
 /** As those of the channel over grpc-js. */
-const KEEPALIVE = { everyMs: 10_000, timeoutMs: 5_000 };
+const KEEPALIVE = { everyMs: 30_000, timeoutMs: 20_000 };
 
 export interface ChannelTerms {
   readonly net: ClientNet;
