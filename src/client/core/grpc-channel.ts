@@ -125,12 +125,8 @@ class GrpcChannel implements Channel {
     } catch (error) {
       return unopened(error as RollcallError, handler);
     }
-    const call: SessionCall = this.#client.makeBidiStreamRequest(
-      path,
-      requestSerialize,
-      responseDeserialize,
-      headers,
-      {},
+    const call: SessionCall = withoutStacks(() =>
+      this.#client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, headers, {}),
     );
     // Before the stream's own listeners, which hand on what came with it.
     call.once('data', (frame: wire.StreamResponse) => this.#told.heard(frame.history));
@@ -176,7 +172,8 @@ class GrpcChannel implements Channel {
   async #failure(): Promise<RollcallError> {
     const { endpoint } = this;
     if (this.isConnected) {
-      return new RollcallError('UNAVAILABLE', `${endpoint}: the connection was lost`, { endpoint });
+      const text = `${endpoint}: the connection was lost`;
+      return withoutStacks(() => new RollcallError('UNAVAILABLE', text, { endpoint }));
     }
     // Only a call is told why: on a connection that cannot be made it fails at once.
     const terms = { timeoutMs: REASON_MS_MAX };
@@ -202,19 +199,22 @@ class GrpcChannel implements Channel {
   ): Promise<Response> {
     return new Promise((resolve, reject) => {
       const cancel = (): void => call.cancel();
-      const call = this.#client.makeUnaryRequest(
-        path,
-        requestSerialize as (message: Outgoing<Request>) => Buffer,
-        responseDeserialize,
-        request,
-        headers,
-        { deadline: Date.now() + timeoutMs },
-        (error, response) => {
-          signal?.removeEventListener('abort', cancel);
-          this.#told.heardIn(error?.metadata);
-          if (error !== null) reject(error);
-          else resolve(response as Response);
-        },
+      const answered = (error: ServiceError | null, response?: Response): void => {
+        signal?.removeEventListener('abort', cancel);
+        this.#told.heardIn(error?.metadata);
+        if (error !== null) reject(error);
+        else resolve(response as Response);
+      };
+      const call = withoutStacks(() =>
+        this.#client.makeUnaryRequest(
+          path,
+          requestSerialize as (message: Outgoing<Request>) => Buffer,
+          responseDeserialize,
+          request,
+          headers,
+          { deadline: Date.now() + timeoutMs },
+          answered,
+        ),
       );
       call.once('metadata', (headers: Metadata) => this.#told.heardIn(headers));
       signal?.addEventListener('abort', cancel, { once: true });
@@ -224,10 +224,10 @@ class GrpcChannel implements Channel {
 
 function streamOver(call: SessionCall, endpoint: string, handler: StreamHandler): ChannelStream {
   let isClosed = false;
-  const end = (error: RollcallError): void => {
+  const end = (why: () => RollcallError): void => {
     if (isClosed) return;
     isClosed = true;
-    handler.ended(error);
+    handler.ended(withoutStacks(why));
   };
   call.on('data', (frame: wire.StreamResponse) => {
     if (!isClosed) handler.frame(frame);
@@ -235,8 +235,8 @@ function streamOver(call: SessionCall, endpoint: string, handler: StreamHandler)
   call.on('drain', () => {
     if (!isClosed) handler.drained();
   });
-  call.on('error', (error: ServiceError) => end(streamFailure(error, endpoint)));
-  call.on('end', () => end(ended(endpoint)));
+  call.on('error', (error: ServiceError) => end(() => streamFailure(error, endpoint)));
+  call.on('end', () => end(() => ended(endpoint)));
   return {
     send: (frame) => isClosed || call.write(frame),
     close() {
@@ -247,6 +247,21 @@ function streamOver(call: SessionCall, endpoint: string, handler: StreamHandler)
       call.once('close', () => ownTimers.clearTimeout(cut));
     },
   };
+}
+
+/**
+ * Errors that `make` creates have no stack trace; grpc-js creates one for each call. Here a trace would show only the inside of
+ * grpc-js and of this channel, and taking them was a seventh of what it cost to move to another member.
+ */
+function withoutStacks<Made>(make: () => Made): Made {
+  const { stackTraceLimit } = Error;
+  // An application may have frozen `Error`: an assignment would throw then.
+  Reflect.set(Error, 'stackTraceLimit', 0);
+  try {
+    return make();
+  } finally {
+    Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
+  }
 }
 
 /** It ends like one that a member refuses. */
