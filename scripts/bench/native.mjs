@@ -5,6 +5,7 @@
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { inOwnNetwork } from './own-network.mjs';
 import { end, makeFolder, start } from './processes.mjs';
 
 const SOURCES = fileURLToPath(new URL('./generators', import.meta.url));
@@ -29,10 +30,12 @@ export async function runNative(name, args, metered = (work) => work()) {
  * Resolves when it is connected. Some work until they are asked what they found, others until they are done; whoever
  * started one ends it.
  */
-export async function startNative(name, args) {
+export async function startNative(name, args, { namespaces } = {}) {
   if (!compiled.has(name)) compiled.set(name, compile(name));
   const file = await compiled.get(name);
-  const child = start(file, args.map(String), { stdio: 'pipe', detached: true });
+  const command = [file, args.map(String)];
+  const options = { stdio: 'pipe', detached: true };
+  const child = start(...(namespaces ? inOwnNetwork(...command) : command), options);
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   const next = () => nextFrom(child, lines);
   return {

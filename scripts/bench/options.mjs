@@ -16,6 +16,7 @@ workloads (default: all)  ${WORKLOADS.map(({ name }) => name).join(' ')}
   --watchers N,N      numbers of subscribers for fanout and zk-fanout (10,100,1000,3000)
   --nodes N,N         numbers of nodes for memory and restart (200000)
   --sessions N        number of sessions for zk-idle and sdk-idle (9000)
+  --namespaces        their clients run in network namespaces, as on other machines (Linux, as root)
   --kills N           blows a round in failover (5)
   --changes N         changes a round in fanout and zk-fanout (100)
   --apart MS          members stand so far apart: what one sends reaches the next so much later, each way
@@ -37,6 +38,7 @@ const OPTIONS = {
   watchers: { type: 'string' },
   nodes: { type: 'string' },
   sessions: { type: 'string' },
+  namespaces: { type: 'boolean', default: false },
   kills: { type: 'string' },
   changes: { type: 'string' },
   apart: { type: 'string' },
@@ -60,7 +62,7 @@ export function parseOptions(args) {
     allowPositionals: true,
   });
   const values = given.compare ? { ...comparisonOf(given, positionals), ...given } : given;
-  const { seconds, watchers, nodes, sessions, kills, changes, quick, dir } = values;
+  const { seconds, watchers, nodes, sessions, kills, changes, quick, dir, namespaces } = values;
   return {
     ...values,
     workloads: chosen(positionals, values.compare ? COMPARABLE : WORKLOADS),
@@ -70,6 +72,7 @@ export function parseOptions(args) {
     settings: settingsFor({
       quick,
       dir,
+      namespaces,
       seconds: numberFrom('seconds', seconds),
       watchers: numbersFrom('watchers', watchers),
       nodes: numbersFrom('nodes', nodes),
@@ -94,8 +97,10 @@ export function commandOf({ workloads, rounds, beside, ...values }) {
     values[name] === undefined ? [] : [`--${name}`, quoted(values[name])],
   );
   const peers = beside.flatMap((name) => ['--beside', name]);
-  const quick = values.quick ? ['--quick'] : [];
-  const parts = [...names, '--rounds', String(rounds), ...peers, ...flags, ...quick];
+  const switches = ['namespaces', 'quick']
+    .filter((name) => values[name])
+    .map((name) => `--${name}`);
+  const parts = [...names, '--rounds', String(rounds), ...peers, ...flags, ...switches];
   const engine = process.env.NODE_OPTIONS ? `NODE_OPTIONS='${process.env.NODE_OPTIONS}' ` : '';
   return `${engine}npm run bench -- ${parts.join(' ')}`;
 }

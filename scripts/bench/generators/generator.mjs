@@ -4,13 +4,15 @@
  */
 import { writeFileSync } from 'node:fs';
 import { setPriority } from 'node:os';
+import { inOwnNetwork } from '../own-network.mjs';
 import { end, start } from '../processes.mjs';
 
 const NICENESS = 10;
 
 /** The parent's end. */
-export function startGenerator(file, { profile } = {}) {
-  const child = start(process.execPath, [...profileFlags(profile), file], {
+export function startGenerator(file, { profile, namespaces } = {}) {
+  const command = [process.execPath, [...profileFlags(profile), file]];
+  const child = start(...(namespaces ? inOwnNetwork(...command) : command), {
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     detached: true,
   });

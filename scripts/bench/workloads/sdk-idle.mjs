@@ -63,8 +63,9 @@ async function moveHouse({ system, settings, metered }) {
 }
 
 async function withIdlers({ system, settings }, use) {
+  const { namespaces } = settings;
   const count = Math.ceil(settings.sessions / SESSIONS_PER_PROCESS);
-  const generators = Array.from({ length: count }, () => startGenerator(IDLERS));
+  const generators = Array.from({ length: count }, () => startGenerator(IDLERS, { namespaces }));
   const all = (request) => Promise.all(generators.map((one) => one.ask(request)));
   try {
     const sessions = Math.ceil(settings.sessions / count);

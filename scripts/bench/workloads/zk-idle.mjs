@@ -31,8 +31,8 @@ export const zkIdle = {
 async function measure({ system, settings, metered }) {
   const { sessions, idleSeconds, warmUpSeconds } = settings;
   const ports = await portsOf(system);
-  await hold({ ports, sessions }, () => sleep(warmUpSeconds * 1000));
-  const found = await hold({ ports, sessions }, () => sleep(idleSeconds * 1000), metered);
+  await hold({ ports, settings }, () => sleep(warmUpSeconds * 1000));
+  const found = await hold({ ports, settings }, () => sleep(idleSeconds * 1000), metered);
   return { ...found, notes: lostNotes(found.lost, sessions) };
 }
 
@@ -45,7 +45,7 @@ async function moveHouse({ system, settings, metered }) {
     system.signal(victim, 'SIGKILL');
     await sleep(FOLLOW_SECONDS * 1000);
   };
-  const found = await hold({ ports: await portsOf(system), sessions }, dies, metered);
+  const found = await hold({ ports: await portsOf(system), settings }, dies, metered);
   await system.restart(victim);
   const notes = [`${found.moved} sessions had to move`, ...lostNotes(found.lost, sessions)];
   if (found.away > 0) notes.push(`${found.away} never came back`);
@@ -53,10 +53,13 @@ async function moveHouse({ system, settings, metered }) {
 }
 
 /** What all of them found after `work`, which is what is metered. */
-async function hold({ ports, sessions }, work, metered = (measured) => measured()) {
+async function hold({ ports, settings }, work, metered = (measured) => measured()) {
+  const { sessions, namespaces } = settings;
   const count = Math.ceil(sessions / SESSIONS_PER_PROCESS);
   const shares = Array.from({ length: count }, (_, i) => Math.floor((sessions + i) / count));
-  const starting = shares.map((share) => startNative('zookeeper-idle', [ports, share, TIMEOUT_MS]));
+  const starting = shares.map((share) =>
+    startNative('zookeeper-idle', [ports, share, TIMEOUT_MS], { namespaces }),
+  );
   try {
     const natives = await Promise.all(starting);
     const found = await metered(async () => {
