@@ -30,7 +30,7 @@ interface Question<Request, Response> extends AskTerms {
 export class AskedCall<Request, Response> {
   readonly #question: Question<Request, Response>;
   readonly #settle: (outcome: Outcome) => void;
-  readonly #stopTimer: () => void;
+  readonly #stopWaiting: () => void;
   #answer: Buffer | undefined;
   #link: Link<MemberEnd> | undefined;
 
@@ -39,8 +39,13 @@ export class AskedCall<Request, Response> {
     const { time, timeoutMs, signal } = question;
     this.#question = question;
     this.#settle = settled;
-    this.#stopTimer = time.after(timeoutMs, () => this.#cancel(LATE));
-    signal?.addEventListener('abort', () => this.#cancel(CANCELLED), { once: true });
+    const stopTimer = time.after(timeoutMs, () => this.#cancel(LATE));
+    const cancel = (): void => this.#cancel(CANCELLED);
+    signal?.addEventListener('abort', cancel);
+    this.#stopWaiting = () => {
+      stopTimer();
+      signal?.removeEventListener('abort', cancel);
+    };
   }
 
   begin(link: Link<MemberEnd>): void {
@@ -64,18 +69,18 @@ export class AskedCall<Request, Response> {
   }
 
   lost(): void {
-    this.#stopTimer();
+    this.#stopWaiting();
     this.#settle(DROPPED);
   }
 
   #end(status: CallStatus | undefined, headers: Metadata | undefined): void {
-    this.#stopTimer();
+    this.#stopWaiting();
     this.#settle(status ?? { code: 0, details: '', answer: this.#answer, headers });
   }
 
   #cancel(why: Outcome): void {
     const { id } = this.#question;
-    this.#stopTimer();
+    this.#stopWaiting();
     this.#link?.toMember(0, (member) => member.cancel(id));
     this.#settle(why);
   }
