@@ -4,6 +4,7 @@ import type { Channel } from '../../src/client/core/channel.js';
 import { lost } from '../../src/client/core/operation.js';
 import { A, B, setUp } from './connection-setup.js';
 import type { TestTime } from './test-time.js';
+import type { TwinMember } from './twin.js';
 
 const SESSION = { timeoutMs: 10_000, graceMs: 0, isLazy: false };
 /** Each turn of a busy process takes so long. */
@@ -53,6 +54,41 @@ test('a process that is always late still leaves a member that has no leader', a
   await beBusy(time, 4_500);
   expect(links.describe().find(({ use }) => use === 'current')?.endpoint).toBe(B);
   await read;
+});
+
+/** As a member does that is cut off from the leader: it says so once, confirms no touch, and still answers probes. */
+function cutOff({ streams }: TwinMember): void {
+  for (const stream of streams) {
+    const deliver = stream.deliver.bind(stream);
+    stream.deliver = (items) => deliver(items.filter(({ touched }) => touched === undefined));
+    stream.deliver([{ stale: { ageMs: 1_500 } }]);
+  }
+}
+
+test('a client that only holds a session, and has no spare connection, leaves a member that is cut off', async () => {
+  const { cluster, time, links, connection } = await withoutSpare();
+  await beBusy(time, 15_000);
+  expect(links.warm).toBeUndefined();
+  cutOff(cluster.member(A));
+  await beBusy(time, 12_000);
+  expect([cluster.serving?.endpoint, connection.keeper.state.value]).toEqual([B, 'CONNECTED']);
+});
+
+test('a client that only holds a session leaves a member that is cut off, though the other had no leader either at first', async () => {
+  const { cluster, time, connection } = setUp({ session: SESSION });
+  await time.advance(11_000);
+  cluster.member(B).hasNoLeader = true;
+  cutOff(cluster.member(A));
+  await time.advance(1_500);
+  cluster.member(B).hasNoLeader = false;
+  await time.advance(12_000);
+  expect([cluster.serving?.endpoint, connection.keeper.state.value]).toEqual([B, 'CONNECTED']);
+});
+
+test('a process that is always late gets its spare connection in the end', async () => {
+  const { time, links } = await withoutSpare();
+  await beBusy(time, 130_000);
+  expect(links.warm?.endpoint).toBe(B);
 });
 
 test('a process that stood still reads what has come before it asks its member for a sign of life', async () => {

@@ -437,6 +437,8 @@ export class Connection {
     const hasWatches = this.watches.size > 0;
     if (hasWatches) this.watches.checkAge();
     const isReliedOn = hasWatches || nowMs >= this.keeper.doubtDueMs;
+    // A member says only once that it has no leader, perhaps while no other was in reach or better off.
+    if (isReliedOn || this.#isAwaiting) this.#stream.leaveLeaderless();
     const isQuiet = nowMs >= this.#stream.heard.quietAtMs && !this.#isAwaiting;
     if (!isReliedOn || !isQuiet || !this.#stream.isOpen) return;
     // Its answer may lie there unread, and a process that is behind is not helped by more to do. The next look comes soon.

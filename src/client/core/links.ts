@@ -48,6 +48,8 @@ const LEARN_EVERY_MS = 60_000;
 const REFILL_WITHIN_MS = 10_000;
 /** The member in use gives reason for doubt, perhaps to thousands at once. */
 const HURRIED_WITHIN_MS = 1_000;
+/** A process that is late this often in a row, for about a minute, is always late: it gets its spare connection all the same. */
+const PUT_OFFS_MAX = 12;
 
 interface Link {
   readonly channel: Channel;
@@ -82,6 +84,8 @@ export class Links {
   #refillDueMs = Number.NEGATIVE_INFINITY;
   /** The member in use has given reason for doubt since the last refill was planned. */
   #isHurried = false;
+  /** How often the refill was put off since the last one. */
+  #putOffs = 0;
   #learnedAtMs = Number.NEGATIVE_INFINITY;
   /** Until it is over. */
   #contact: FirstContact | undefined;
@@ -400,8 +404,8 @@ export class Links {
   #vacancy(): Vacancy | undefined {
     const current = this.#current;
     if (this.#warm !== undefined || current === undefined) return undefined;
-    if (current.isConnected && this.isSure)
-      return { current, dueMs: this.#refillDueMs, canWait: !this.#isHurried };
+    const canWait = !this.#isHurried && this.#putOffs < PUT_OFFS_MAX;
+    if (current.isConnected && this.isSure) return { current, dueMs: this.#refillDueMs, canWait };
     const isWanted = current.isConnected && this.#contact?.isUndecided === true;
     const dueMs = isWanted ? Number.NEGATIVE_INFINITY : current.sinceMs + this.#aloneMs;
     return { current, dueMs, canWait: false };
@@ -426,12 +430,16 @@ export class Links {
     const nowMs = this.#options.time.nowMs();
     const isDue = nowMs >= vacancy.dueMs;
     const isPutOff = isDue && vacancy.canWait && lateMs >= LATE_MS;
-    if (isPutOff) this.#refillLater(nowMs);
-    if (isDue && !isPutOff) this.#dialBeside(vacancy.current, nowMs);
-    else this.#keepWarm();
+    if (isDue && !isPutOff) return this.#dialBeside(vacancy.current, nowMs);
+    if (isPutOff) {
+      this.#putOffs++;
+      this.#refillLater(nowMs);
+    }
+    this.#keepWarm();
   }
 
   #dialBeside(current: Link, nowMs: number): void {
+    this.#putOffs = 0;
     // Only now: when a member dies, all of its clients take another connection into use at once.
     if (current.heardAtMs !== undefined) this.#askMembers(current);
     const choice = this.#options.endpoints.chooseBeside(current.channel.endpoint, nowMs);

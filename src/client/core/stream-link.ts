@@ -148,8 +148,6 @@ export class StreamLink {
       open.quietMs = 0;
       open.checkedAtMs = nowMs;
     }
-    // It says so once, perhaps while no other member was better off.
-    if (isAwaiting && open.leaderlessAtMs !== undefined) this.leaveLeaderless();
     countSilence(open, nowMs, isAwaiting);
     const { isConnected } = open.channel;
     const limitMs = isConnected ? this.#patience.limitMs(nowMs) : this.#links.connectMsMax;
@@ -167,10 +165,10 @@ export class StreamLink {
     this.#links.leave(channel, lost(channel.endpoint, 'does not answer any more'));
   }
 
-  /** Another member may still be in touch with the leader. */
+  /** Leaves a member that has said that it has no leader, if another one has. */
   leaveLeaderless(): void {
     const open = this.#open;
-    if (open === undefined) return;
+    if (open?.leaderlessAtMs === undefined) return;
     const { channel } = open;
     const isWorse = (otherMs: number): boolean => {
       const sinceMs = this.#time.nowMs() - (open.leaderlessAtMs ?? Number.POSITIVE_INFINITY);
