@@ -2,7 +2,7 @@
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import type { InstanceRow, ServiceRow } from '../types/views.js';
-import { memberClock, moment } from './clock.js';
+import { memberClock, momentToMinute } from './clock.js';
 import { command } from './commands.js';
 import { frame } from './feed.js';
 import { act, apiPath, ask } from './member.js';
@@ -31,7 +31,7 @@ function untilText(choice: string): string {
   const length = LENGTHS_MS[choice];
   if (length === undefined) return '';
   const present = memberClock.peek();
-  return ` until ${moment(present + length, present).slice(0, -3)}`;
+  return ` until ${momentToMinute(present + length, present)}`;
 }
 
 /** Callers must have somebody left: that is worked out here, and said before the click. */

@@ -69,8 +69,14 @@ export function dayOf(time: number, present: number): string {
 
 /** "12:04:31", "yesterday 16:02", "12 Dec 09:11" */
 export function moment(time: number, present: number): string {
+  return dayOf(time, present) === 'today' ? timeOfDay(time) : momentToMinute(time, present);
+}
+
+/** "12:04", "yesterday 16:02", "12 Dec 09:11" */
+export function momentToMinute(time: number, present: number): string {
   const day = dayOf(time, present);
-  return day === 'today' ? timeOfDay(time) : `${day} ${timeOfDay(time).slice(0, 5)}`;
+  const minute = timeOfDay(time).slice(0, 5);
+  return day === 'today' ? minute : `${day} ${minute}`;
 }
 
 /** "21 s", "7 min", "3 h", "12 days" */

@@ -5,10 +5,16 @@ import { pageRig } from '../support/page-rig.js';
 
 const rig = pageRig();
 
+/** A time zone in which it is about noon now: a drain of an hour ends there today, whenever the test runs. */
+function atNoon(): { readonly timezoneId: string } {
+  const behind = new Date().getUTCHours() - 12;
+  return { timezoneId: `Etc/GMT${behind < 0 ? '' : '+'}${behind}` };
+}
+
 test('a server is drained with a reason, and given back, by the keyboard alone', async () => {
   const { client, open } = rig();
   for (const id of ['a', 'b']) await client.register('web', { port: 80 }, { id });
-  const { page, complaints } = await open('now');
+  const { page, complaints } = await open('now', atNoon());
   await page.getByText('has what it needs').waitFor();
   await page.keyboard.press('/');
   await page.keyboard.type('web');
@@ -34,6 +40,24 @@ test('a server is drained with a reason, and given back, by the keyboard alone',
   await page.goto(`${rig().address()}#events?kind=people`);
   await page.getByText('new disk').first().waitFor();
   expect(complaints).toEqual([]);
+});
+
+test('a drain that ends on another day is told with its day, hour and minute', async () => {
+  const { client, open } = rig();
+  for (const id of ['a', 'b']) await client.register('night', { port: 80 }, { id });
+  const { page } = await open('services/night', atNoon());
+  await page.getByRole('button', { name: 'Drain a' }).click();
+  const question = page.getByRole('dialog');
+  await question.getByRole('combobox').selectOption('24h');
+  await question.getByLabel('Reason').fill('new disk');
+  await question.getByLabel('Reason').press('Enter');
+  const told = await page
+    .getByText(/night\/a is drained until/)
+    .first()
+    .innerText();
+  expect(told).toMatch(/until \d+ \w+( \d{4})? \d\d:\d\d\./);
+  await page.getByRole('button', { name: 'Undo' }).click();
+  await page.locator('tr.is-DRAINING').waitFor({ state: 'detached' });
 });
 
 test('the last server of a service is drained only by whoever types its name', async () => {
