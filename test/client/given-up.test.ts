@@ -75,3 +75,11 @@ test('a connection that is lost is not made anew: whoever had it decides where t
   await sleep(300);
   expect(made()).toBe(1);
 });
+
+test('errors of the application keep their stack traces after a channel has made calls', async () => {
+  const { endpoint } = await startServer();
+  const channel = grpcChannels(inPlainText)(endpoint);
+  onTestFinished(() => channel.close());
+  channel.open(IGNORED, '');
+  expect(new Error('of the application').stack).toContain('given-up.test.ts');
+});
