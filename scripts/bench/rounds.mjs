@@ -95,7 +95,7 @@ async function runCase({ system, one, caseId, workload, round, options, progress
   try {
     const { value, values = [value], ...found } = await one.run(context);
     progress(`  ${label}: ${values.map((each) => Number(each.toPrecision(4))).join(', ')} ${unit}`);
-    // At once, for a time says little if sessions were lost, and a run that is cut short prints no tables.
+    // Notes, such as lost sessions, are printed at once: a run that is cut short prints no tables.
     for (const note of found.notes ?? []) progress(`    ${note}`);
     const leader = await system.leader();
     const costs = found.costs.map((cost) => ({ ...cost, isLeader: cost.name === leader.name }));

@@ -65,7 +65,7 @@ type Make = experimental.ChannelControlHelper['createSubchannel'];
 
 /**
  * Answers how to make connections that are given up together with the attempt that is under way. It is called once for each copy
- * of grpc-js: with a class for each client, the engine would have to learn every one of them.
+ * of grpc-js: a new class for each client would keep V8 from optimizing the calls through it.
  */
 function endingWithAttempt({ connectivityState, experimental }: GrpcJs): (make: Make) => Make {
   class Ending extends experimental.BaseSubchannelWrapper {

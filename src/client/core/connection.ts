@@ -441,7 +441,7 @@ export class Connection {
     if (isReliedOn || this.#isAwaiting) this.#stream.leaveLeaderless();
     const isQuiet = nowMs >= this.#stream.heard.quietAtMs && !this.#isAwaiting;
     if (!isReliedOn || !isQuiet || !this.#stream.isOpen) return;
-    // Its answer may lie there unread, and a process that is behind is not helped by more to do. The next look comes soon.
+    // After a standstill the member's answer may be waiting unread. The probe is left to the next alarm, which rings soon.
     if (wasStill) return;
     this.#outbox.add(new Operation<unknown>(planProbe(), PROBE_ANSWER_MS), nowMs);
   }

@@ -48,7 +48,7 @@ const LEARN_EVERY_MS = 60_000;
 const REFILL_WITHIN_MS = 10_000;
 /** The member in use gives reason for doubt, perhaps to thousands at once. */
 const HURRIED_WITHIN_MS = 1_000;
-/** A process that is late this often in a row, for about a minute, is always late: it gets its spare connection all the same. */
+/** A spare connection is put off at most this often, which takes about a minute. Then it is made, however late timers ring. */
 const PUT_OFFS_MAX = 12;
 
 interface Link {

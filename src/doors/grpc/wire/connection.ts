@@ -33,7 +33,7 @@ import { roomOf } from './unsent-room.js';
 /** Looks at what has come, in the time for which a connection may say nothing. */
 const LOOKS = 4;
 /**
- * A connection of a known client without a call may say nothing for so many times as long. No session and no watch depends on it,
+ * A known client's connection without an open call may be silent this many times longer than others. No session and no watch depends on it,
  * and the SDK pings its spare connection before then.
  */
 const SPARE_PATIENCE = 4;
