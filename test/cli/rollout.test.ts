@@ -94,6 +94,8 @@ test('a version whose servers are gone gets no more users, however well it did',
   await begin(client, service, { version: 'version=9', steps: [50, 100], everyMs: 1 });
   const caller = cluster.connect();
   const discovery = await caller.discover(service).ready({ min: 3 });
+  // The caller's member may be a follower that has not applied the split yet: calls made before then count for no version.
+  await vi.waitFor(() => expect(splitOf(discovery.settings)?.weight).toBe(50), 5_000);
   for (let i = 0; i < 3_000; i++) discovery.acquire().report('ok', 1);
   // It tells its last calls then.
   await caller.close();
