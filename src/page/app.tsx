@@ -1,5 +1,5 @@
 /** What stands around every view: where one is, whether what is seen is true, and what stands in the way of acting. */
-import { useEffect } from 'preact/hooks';
+import { useLayoutEffect } from 'preact/hooks';
 import { Bar, Tabs } from './bar.js';
 import { ClusterPage } from './cluster.js';
 import { EventsPage } from './events.js';
@@ -25,14 +25,15 @@ export function App() {
   const where = [page, ...names].join('/');
   const cluster = frame.value?.cluster;
   const problems = problemsSeen.value;
-  useEffect(() => {
+  // The tab changes together with the page: `useEffect` would wait for a frame, which comes late on a busy machine.
+  useLayoutEffect(() => {
     const what = names.at(-1) ?? NAMES[page];
     const count = problems > 0 ? `(${problems}) ` : '';
     document.title = count + [what, cluster, 'Rollcall'].filter(Boolean).join(' · ');
     showIcon(problems > 0);
   }, [where, cluster, problems]);
   // A new place begins at its top; what changes within one moves nothing.
-  useEffect(() => scrollTo(0, 0), [where]);
+  useLayoutEffect(() => scrollTo(0, 0), [where]);
   const mustSignIn = refusal.value?.code === 'UNAUTHENTICATED';
   // Without a leader a member tells what it knew last.
   const isOld = frame.value !== undefined && !(isLive.value && frame.value.leaderlessSince === 0);

@@ -1,6 +1,6 @@
 /** The top bar: which cluster this is, the ways to the pages, the search, and how true all of it is. */
 
-import { useEffect, useRef } from 'preact/hooks';
+import { useLayoutEffect, useRef } from 'preact/hooks';
 import { localZone, setZone, timeOfDay, type Zone, zone } from './clock.js';
 import { frame, heardLast, isLive, refusal, tryNow } from './feed.js';
 import type { Choosing } from './fields.js';
@@ -52,7 +52,7 @@ export function Bar() {
 
 function Search() {
   const field = useRef<HTMLInputElement>(null);
-  useEffect(() => {
+  useLayoutEffect(() => {
     const focus = (event: KeyboardEvent) => {
       const isTyping =
         event.target instanceof Element && event.target.matches('input, textarea, select');
@@ -126,7 +126,7 @@ setScheme(recall('scheme') ?? '');
 
 function Menu() {
   const box = useRef<HTMLDetailsElement>(null);
-  useEffect(() => {
+  useLayoutEffect(() => {
     const close = ({ target }: Event) => {
       if (!box.current!.contains(target as Node)) box.current!.open = false;
     };

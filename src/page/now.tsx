@@ -1,6 +1,6 @@
 /** The first page: what is wrong and since when, how calls go, and what has changed just before. */
 import { signal } from '@preact/signals';
-import { useEffect } from 'preact/hooks';
+import { useLayoutEffect } from 'preact/hooks';
 import type { Counts, Happening, NowView, Problem } from '../types/views.js';
 import { memberClock, timeOfDay } from './clock.js';
 import { Command } from './commands.js';
@@ -20,7 +20,7 @@ export const problemsSeen = signal(0);
 export function NowPage() {
   const { view } = see('now', {});
   const problems = view?.problemsInAll ?? 0;
-  useEffect(() => {
+  useLayoutEffect(() => {
     problemsSeen.value = problems;
     return () => {
       problemsSeen.value = 0;

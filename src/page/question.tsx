@@ -5,7 +5,7 @@
 
 import { type Signal, signal, useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
-import { useEffect, useRef } from 'preact/hooks';
+import { useLayoutEffect, useRef } from 'preact/hooks';
 import { Command } from './commands.js';
 import { canAct, tryNow } from './feed.js';
 import { type Choices, Field, Select } from './fields.js';
@@ -73,12 +73,14 @@ function QuestionBox({ question }: { readonly question: Question }) {
   const typed = useSignal('');
   const isWriting = useSignal(false);
   const refusal = useSignal<Refusal | undefined>(undefined);
-  useEffect(() => {
+  // The box takes the focus before the next key comes: `useEffect` would wait for a frame, and lose what is typed meanwhile.
+  useLayoutEffect(() => {
     const before = document.activeElement;
     box.current!.showModal();
     box.current!.querySelector('input')!.focus();
     return () => {
-      if (before instanceof HTMLElement) before.focus();
+      // Nothing outside the box can take the focus until the box is gone.
+      if (before instanceof HTMLElement) queueMicrotask(() => before.focus());
     };
   }, []);
   const answers = { reason: reason.value.trim(), choice: choice.value };

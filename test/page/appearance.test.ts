@@ -1,7 +1,7 @@
 /** How each view of the page looks and reads, with sample views: in any width and colour, healthy and in trouble. */
 import type { AddressInfo } from 'node:net';
 import { fileURLToPath } from 'node:url';
-import type { Browser } from 'playwright-core';
+import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import {
   accessProblems,
@@ -96,6 +96,50 @@ test('times of before the clocks were changed are those that the clocks showed t
   await times.last().waitFor();
   expect(await times.last().innerText()).toBe('21 Sept 14:00');
   expect(await times.nth(1).innerText()).toBe('29 Oct 13:00');
+});
+
+/** Opens a place as on a machine that is too busy to draw: what the page puts off until after the next frame never happens. */
+async function withoutFrames(place: string): Promise<Page> {
+  const { page } = await visit(browser!, 'about:blank');
+  await page.addInitScript('requestAnimationFrame = setTimeout = () => 0');
+  await page.goto(`${address}#${place}`);
+  await page.locator('h1').first().waitFor();
+  return page;
+}
+
+test('the tab shows a problem as soon as the page does', async () => {
+  scene = { services: 12, isInTrouble: true };
+  const page = await withoutFrames('now');
+  expect(await page.title()).toMatch(/^\(2\) Now/);
+  const icon = page.locator('link[rel=icon]');
+  expect(await icon.getAttribute('href')).toBe(await icon.getAttribute('data-alarm'));
+});
+
+test('the key that finds works as soon as the page is there', async () => {
+  const page = await withoutFrames('services');
+  await page.keyboard.type('/web');
+  expect(await page.getByLabel(/^Find a service/).inputValue()).toBe('web');
+});
+
+test('a question takes the keys that follow at once, and gives the focus back', async () => {
+  scene = { services: 12, isInTrouble: false };
+  const page = await withoutFrames('services/web');
+  await page.getByRole('button', { name: 'Drain host1-8080' }).press('Enter');
+  await page.keyboard.type('new disk');
+  expect(await page.getByLabel('Reason').inputValue()).toBe('new disk');
+  await page.getByRole('button', { name: 'Cancel' }).press('Enter');
+  expect(await page.evaluate('document.activeElement.innerText')).toMatch(/^Drain/);
+});
+
+test('a list holds its rows under the hand from the moment it is shown', async () => {
+  scene = { services: 12, isInTrouble: true };
+  const page = await withoutFrames('services/web');
+  await page.getByRole('button', { name: 'Drain host1-8080' }).focus();
+  scene = { services: 12, isInTrouble: false };
+  // A page that wakes asks for its view again.
+  for (const event of ['freeze', 'resume'])
+    await page.evaluate(`document.dispatchEvent(new Event('${event}'))`);
+  await page.getByRole('button', { name: '3 new' }).waitFor();
 });
 
 async function compressedBytes(url: string): Promise<number> {
