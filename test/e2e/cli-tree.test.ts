@@ -129,6 +129,22 @@ describe('nodes', () => {
     expect((await tree('get', '/until')).code).toBe(1);
   }, 20_000);
 
+  it.each([
+    ['/at-once', ['tree', 'create', '/at-once', '--ephemeral']],
+    ['/services/at-once/a', ['register', 'at-once', '--id', 'a', '--port', '80']],
+  ])(
+    'go in order when the command that holds %s is told to end at its first line',
+    async (path, line) => {
+      const first = new URL('../support/programs/told-at-first-line.mjs', import.meta.url);
+      const env = {
+        ROLLCALL_ENDPOINTS: cluster.endpoints.join(),
+        NODE_OPTIONS: `--import=${first}`,
+      };
+      expect(await new Process(line, env).ended).toMatchObject({ code: 0 });
+      expect((await tree('get', path)).err).toContain(`no node ${path}`);
+    },
+  );
+
   it('that are lost while their command runs end it', async () => {
     const holder = processes.start('tree', 'create', '/held', '--ephemeral', '--', 'sleep', '60');
     await until(async () => (await tree('get', '/held')).code === 0, 'it is there');

@@ -184,9 +184,10 @@ async function hold(
   announce: Announce | undefined,
 ): Promise<void> {
   const toStop = isStatic ? 'Ctrl-C stops the health check' : 'Ctrl-C deregisters it';
-  printLine(`${describeRegistered(registration)}; ${toStop}`);
   const done = new AbortController();
   const stop = onSignals(endingSignals(), () => done.abort());
+  // A script that waits for this line may send its signal at once.
+  printLine(`${describeRegistered(registration)}; ${toStop}`);
   registration.signal.addEventListener('abort', () => done.abort(), { once: true });
   void follow(client, registration, done.signal);
   void announce?.(registration, done.signal);

@@ -203,8 +203,10 @@ async function createEphemeral(
   // A wrapped command owns stdout.
   if (commandLine.length > 0)
     note(`rollcall: created ${printable(created.path)}, until this command ends`);
-  else printText(created.path);
-  const { code, signal, lost } = await holdNode(session, commandLine);
+  const holding = holdNode(session, commandLine);
+  // Signals are handled by now: a script that waits for this line may send one at once.
+  if (commandLine.length === 0) printText(created.path);
+  const { code, signal, lost } = await holding;
   if (lost !== undefined) throw new Failure(`${created.path} is gone: ${lost}`);
   if (code !== 0) throw new Exit(code, '', '', signal);
 }
