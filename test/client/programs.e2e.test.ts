@@ -26,7 +26,7 @@ function run(name: string, ...args: readonly string[]) {
   child.stdout.setEncoding('utf8').on('data', (text: string) => {
     output += text;
   });
-  return { child, ended: once(child, 'exit'), output: () => output };
+  return { child, ended: once(child, 'close'), output: () => output };
 }
 
 test('importing the SDK loads nothing of members, command line or metrics', async () => {

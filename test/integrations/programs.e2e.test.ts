@@ -15,7 +15,7 @@ function run(name: string, ...args: readonly string[]) {
   child.stdout.setEncoding('utf8').on('data', (text: string) => {
     output += text;
   });
-  return { ended: once(child, 'exit'), output: () => output };
+  return { ended: once(child, 'close'), output: () => output };
 }
 
 test('a program that closed its client and its channel ends, whatever else it left open', async () => {

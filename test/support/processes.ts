@@ -47,8 +47,9 @@ export class Process {
     this.ended = new Promise((resolve) => {
       this.child.once('exit', (exitCode, signal) => {
         const code = exitCode ?? 128 + constants.signals[signal!];
-        // What it started may hold its pipes open for longer; nobody waits for that.
-        setImmediate(() => resolve({ code, out: this.#out, err: this.#err }));
+        // What it started may hold its pipes open for longer; nobody waits for that. Node.js may tell of an exit before it has read the last
+        // output, and reads that in the next turn of its event loop.
+        setImmediate(() => setImmediate(() => resolve({ code, out: this.#out, err: this.#err })));
       });
     });
   }
