@@ -1,9 +1,9 @@
 /** Clients of a cluster that enforces its rules: with a token, without, and with one that is worth nothing any more. */
-import { mkdtemp, rename, writeFile } from 'node:fs/promises';
+import { mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { accessCalls } from '../../src/client/admin/admin.js';
 import { connect } from '../../src/client/index.js';
 import type { Client } from '../../src/client/types.js';
@@ -91,6 +91,7 @@ test('a token whose name no header can hold is not made', async () => {
 
 test('a new token in the file is taken without a new client', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'rollcall-token-'));
+  onTestFinished(() => rm(folder, { recursive: true }));
   const file = join(folder, 'token');
   await writeFile(file, caller);
   process.env.ROLLCALL_TOKEN_FILE = file;
