@@ -64,6 +64,8 @@ test('an observer that is slow is shown the latest', async () => {
   const [one, watching] = [client(), client()];
   const path = fresh();
   await using leadership = await one.election(path).campaign('0');
+  // A watch begins with what its member knows, and this read lets that member catch up.
+  await watching.election(path).leader();
   const reader = watching.election(path).observe()[Symbol.asyncIterator]();
   expect(shown((await reader.next()).value)).toBe('0');
   for (let i = 1; i <= 50; i++) await leadership.set(`${i}`);

@@ -1,4 +1,5 @@
 /** `not-applied` is certain: it is said of nothing that may have been applied, or may yet be. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Client } from '../../src/client/types.js';
 import { startTestCluster, type TestCluster } from '../../src/testing/index.js';
@@ -31,10 +32,9 @@ describe('A change that was sent to a member that hangs', () => {
     ['by an operator', (timeoutMs) => client.admin.drain('web', 'x', { timeoutMs })],
   ])('ends by its deadline, unknown: %s', async (_what, act) => {
     await client.ready();
-    const startMs = performance.now();
     const call = whilePaused(() => act(200));
-    await expect(call).rejects.toMatchObject({ outcome: 'unknown' });
-    expect(performance.now() - startMs).toBeLessThan(400);
+    // Timers ring in their order, also on a machine that is late for both.
+    await expect(Promise.race([call, sleep(400)])).rejects.toMatchObject({ outcome: 'unknown' });
   });
 
   test('stays unknown when another attempt finds nothing left to do', async () => {

@@ -9,12 +9,12 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { encodeBody } from '../../src/codec/command.js';
 import { type RunningMember, startMember } from '../../src/server/main.js';
-import type { EndWord } from '../../src/transport/link/frame.js';
 import type { History } from '../../src/types/history.js';
 import { asClusterId, asIndex, asMemberId, asSessionId, asTerm } from '../../src/types/ids.js';
 import type { Run } from '../../src/types/log.js';
 import type { RaftMessage } from '../../src/types/message.js';
 import type { PeerMessage } from '../../src/types/peer.js';
+import { until } from '../support/drill.js';
 import { freePorts } from '../support/ports.js';
 import { helloFrame, messageFrames, RawLink } from '../support/raw-link.js';
 
@@ -39,6 +39,8 @@ beforeAll(async () => {
   );
   for (const member of members) closings.push(() => member.close());
   await write();
+  // Two members are enough for a write: the third may not know the leader yet.
+  await until(() => new Set(leaders()).size === 1 && new Set(terms()).size === 1, 'all agree');
 });
 afterAll(async () => {
   for (const close of closings.reverse()) await close();
@@ -71,15 +73,25 @@ interface Rogue {
   readonly messages: readonly PeerMessage[];
 }
 
-/** Speaks to a member's peer port and waits a little for how that ends; undefined: it was not sent away. */
-async function speak(address: string, rogue: Rogue): Promise<EndWord | undefined> {
+function linkOf(address: string, rogue: Rogue): RawLink {
   const link = new RawLink(address);
   const history = { ...members[0]!.service.status().history, ...rogue.history };
   link.say(helloFrame({ history, memberId: asMemberId(rogue.id), name: 'rogue' }));
   link.say(...messageFrames(rogue.messages));
-  const end = await Promise.race([link.ended, pause(150)]);
+  return link;
+}
+
+/** Speaks to a member's peer port, and stays a little unless it is sent away. */
+async function speak(address: string, rogue: Rogue): Promise<void> {
+  const link = linkOf(address, rogue);
+  await Promise.race([link.ended, pause(150)]);
   link.close();
-  return end;
+}
+
+async function expectRefused(address: string, rogue: Rogue): Promise<void> {
+  const link = linkOf(address, rogue);
+  expect(await link.ended).toMatchObject({ isRefused: true });
+  link.close();
 }
 
 const pause = (ms: number): Promise<undefined> =>
@@ -170,11 +182,10 @@ it('a stranger who speaks in the name of others, and one under the own id', asyn
       const other = selfOf(members[(i + 1) % 3]!).id;
       const named = absurd(other, id, term + 5);
       await speak(addresses[i]!, { id: STRANGER, messages: named });
-      const own = await speak(addresses[i]!, { id, messages: absurd(id, id, term + 5) });
-      expect(own).toMatchObject({ isRefused: true });
+      await expectRefused(addresses[i]!, { id, messages: absurd(id, id, term + 5) });
       for (const history of [{ lineage: asClusterId('d'.repeat(32)) }, { generation: 99 }]) {
         const elsewhere = { id: other, history, messages: named };
-        expect(await speak(addresses[i]!, elsewhere)).toMatchObject({ isRefused: true });
+        await expectRefused(addresses[i]!, elsewhere);
       }
     }
   });

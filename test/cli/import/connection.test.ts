@@ -1,7 +1,7 @@
 /** Answers find their questions, whatever else a server says between them. */
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { Connection } from '../../../src/cli/import/zookeeper/connection.js';
 import { Frames } from '../../../src/doors/zookeeper/jute/framing.js';
 import { GET_DATA, PING_XID } from '../../../src/doors/zookeeper/jute/opcodes.js';
@@ -46,6 +46,9 @@ async function startServer(): Promise<string> {
 }
 
 test('a ping that is answered before an earlier question is not taken for its answer', async () => {
+  // The clock stands, so that a machine that is late does not make the server silent.
+  const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
+  onTestFinished(() => clock.mockRestore());
   const connection = await Connection.open([await startServer()], NOBODY);
   onTestFinished(() => connection.close());
   const answer = await connection.ask(GET_DATA, (writer) => writer.text('/a'));

@@ -1,6 +1,6 @@
 /** Goal: a receiver is told in spite of passing trouble, and not for ever. Method: real servers that fail first. */
 import type { IncomingHttpHeaders } from 'node:http';
-import { expect, it } from 'vitest';
+import { beforeEach, expect, it, vi } from 'vitest';
 import { instanceRow } from '../../../src/cli/rows.js';
 import { type Notice, postNotice, type WebhookTiming } from '../../../src/cli/watch/hooks.js';
 import { instance } from '../../support/instance.js';
@@ -16,6 +16,16 @@ const NOTICE: Notice = {
 };
 const FAST: WebhookTiming = { timeoutMs: 150, tries: 4, pauseMs: 1, pauseMsMax: 4 };
 
+/** The time of a try is up only when the receiver hangs, so that a busy machine fails no other try. */
+let timeOfTry: AbortController;
+beforeEach(() => {
+  const timeout = vi.spyOn(AbortSignal, 'timeout').mockImplementation(() => {
+    timeOfTry = new AbortController();
+    return timeOfTry.signal;
+  });
+  return () => timeout.mockRestore();
+});
+
 interface Received {
   readonly headers: IncomingHttpHeaders;
   readonly body: string;
@@ -30,7 +40,8 @@ async function receiver(...answers: (number | 'hang')[]) {
     request.on('end', () => {
       received.push({ headers: request.headers, body });
       const answer = answers[Math.min(received.length, answers.length) - 1]!;
-      if (answer !== 'hang') response.writeHead(answer, { location: '/elsewhere' }).end();
+      if (answer === 'hang') timeOfTry.abort(new DOMException('too late', 'TimeoutError'));
+      else response.writeHead(answer, { location: '/elsewhere' }).end();
     });
   });
   return { url: `http://127.0.0.1:${port}/roll`, received };
@@ -56,6 +67,7 @@ it('tries again after 5xx and after silence, with the same key', async () => {
   expect(await post(url)).toBeUndefined();
   const keys = received.map(({ headers }) => headers['idempotency-key']);
   expect(keys).toEqual(Array(4).fill('web/7/join/blue'));
+  expect(AbortSignal.timeout).toHaveBeenLastCalledWith(FAST.timeoutMs);
 });
 
 it('gives up after so many tries, and says why', async () => {

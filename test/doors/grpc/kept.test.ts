@@ -34,8 +34,6 @@ function call<Req, Res>(method: Method<Req, Res>, message: Outgoing<Req>): Promi
 const instancesOf = async (service: string) =>
   (await call(Catalog.Instances, { service })).instances;
 
-const revisionNow = async () => (await call(Catalog.Instances, { service: 'nobody' })).revision;
-
 async function departureOf(service: string) {
   const look = async () => (await call(Catalog.Departures, { service })).departures.at(-1);
   return until(look, `it left ${service}`);
@@ -140,10 +138,17 @@ test.each([
   { ...WEB, service: 'a/b' },
   { ...WEB, label: 'x'.repeat(300) },
 ])('what can never be registered is refused before anything is written: %j', async (said) => {
-  const before = await revisionNow();
+  // A member alone writes nothing of its own accord; the leader of several marks a digest now and then.
+  const alone = await startTestCluster({ members: 1 });
+  onTestFinished(() => alone.close());
+  const caller = new Client(alone.endpoints[0]!, credentials.createInsecure());
+  onTestFinished(() => caller.close());
+  const revision = async () =>
+    (await callOn(caller, Catalog.Instances, { service: 'web' })).revision;
+  const before = await revision();
   const invalid = { detail: { code: expect.stringMatching(/INVALID_ARGUMENT|TOO_LARGE/) } };
-  await expect(call(Catalog.Keep, said)).rejects.toMatchObject(invalid);
-  expect(await revisionNow()).toBe(before);
+  await expect(callOn(caller, Catalog.Keep, said)).rejects.toMatchObject(invalid);
+  expect(await revision()).toBe(before);
 });
 
 test('a registration outlives the member that took it', async () => {

@@ -208,22 +208,27 @@ describe('reporting', () => {
   });
 
   test('a request is under way until its body has ended; the latency is that of its head', async () => {
+    let end = () => {};
     const answer = (_: unknown, response: never) => {
       const to = response as { write(text: string): void; end(): void };
       to.write('first');
-      setTimeout(() => to.end(), 150);
+      end = () => to.end();
     };
     await world.serve('a', { answer: answer as never });
     const { reports, underWay } = listenTo(discovery);
+    const beganMs = performance.now();
     const { body } = await dispatcherOf().request({
       origin: 'http://web.rollcall',
       path: '/',
       method: 'GET',
     });
+    const headMs = performance.now() - beganMs;
+    await new Promise((resolve) => setTimeout(resolve, 150));
     expect(underWay()).toBe(1);
+    end();
     await body.text();
     expect(reports).toMatchObject([{ result: 'ok' }]);
-    expect(reports[0]!.latencyMs).toBeLessThan(140);
+    expect(reports[0]!.latencyMs).toBeLessThanOrEqual(headMs);
   });
 
   test('a body that breaks off is an error, and is not tried again', async () => {
