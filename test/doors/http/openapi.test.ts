@@ -147,6 +147,33 @@ function send({ row, said, body }: Made): Promise<Response> {
   return fetch(`${http.base}/api/v1${path}?${query}`, options as RequestInit);
 }
 
+/** Bodies that are right, by the last name of their path. */
+const BODIES: Readonly<Record<string, object>> = {
+  '{id}': { address: '10.0.0.1', port: 80 },
+  settings: { fields: { expected: '2' } },
+  override: { action: 'drain', reason: 'test', for: '1h' },
+};
+
+/** One request for each operation that succeeds in this order: chance seldom registers an instance or hits a session. */
+function rightRequests(session: number): Made[] {
+  const names: Readonly<Record<string, string>> = {
+    service: 'web',
+    id: 'a',
+    path: 'config',
+    session: `${session}`,
+  };
+  const made = (row: Described): Made => ({
+    row,
+    said: row.parameters.map(({ name, in: place }) => (place === 'path' ? names[name] : undefined)),
+    body: row.requestBody && JSON.stringify(BODIES[row.path.split('/').at(-1)!] ?? {}),
+  });
+  const by = (wanted: string) =>
+    described()
+      .filter(({ verb }) => verb === wanted)
+      .map(made);
+  return [...by('put'), ...by('get'), ...by('delete').reverse()];
+}
+
 test('whatever is asked, the member answers as it says, and lives', {
   timeout: 600_000,
 }, async () => {
@@ -179,8 +206,12 @@ test('whatever is asked, the member answers as it says, and lives', {
     const answer = fits(`/paths/${encodeURI(place)}/schema`, JSON.parse(text));
     expect(answer, `${verb} ${path}`).toMatchObject({ isValid: true });
   };
+  // This instance is picked while the other is drained, and it has the session that is asked for.
+  await http.put('/services/web/instances/b?ttl=10m', BODIES['{id}']!);
+  const { session } = (await http.ask('/sessions')).body.sessions[0];
+  for (const made of rightRequests(session)) await check(made);
+  expect(seen).toEqual(new Set(described().map(({ verb, path }) => `${verb} ${path}`)));
   const numRuns = scaled(1_000, 50_000);
   await fc.assert(fc.asyncProperty(requests(), check), { numRuns });
   expect(http.harness.member.service.status().hasQuorum).toBe(true);
-  expect(seen.size).toBeGreaterThan(described().length * 0.7);
 });
