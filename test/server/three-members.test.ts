@@ -45,7 +45,10 @@ test('more than one frame of changes that arrive at a follower at once', async (
   await write(members[0]!, '/before');
   const follower = members.find(({ service }) => service.status().self.role !== 'leader')!;
   const paths = ['/a', '/b', '/c', '/d', '/e', '/f'];
-  const outcomes = await Promise.all(paths.map((path) => write(follower, path, 1024 * 1024)));
+  // Each comes from another address: the large changes of one holder go to the leader one after the other.
+  const outcomes = await Promise.all(
+    paths.map((path, i) => write(follower, path, 1024 * 1024, [`ip:10.0.0.${i + 1}`])),
+  );
   expect(outcomes.filter(({ type }) => type !== 'outcome')).toEqual([]);
 });
 
@@ -72,11 +75,16 @@ async function startThreeWithConfigs() {
   return { configs, members };
 }
 
-function write(member: RunningMember, path: string, bytes = 10): Promise<Delivery> {
+function write(
+  member: RunningMember,
+  path: string,
+  bytes = 10,
+  identities: readonly string[] = [],
+): Promise<Delivery> {
   const create = { kind: 'create', path, nodeKind: 'persistent', sequential: false } as const;
   const body = encodeBody({ ...create, data: new Uint8Array(bytes), ttlMs: 0, acl: [] });
   return new Promise((resolve) => {
-    const options = { identities: [], ordered: false };
+    const options = { identities, ordered: false };
     const deliver = (batch: readonly Delivery[]) => {
       for (const delivery of batch) if ('id' in delivery) resolve(delivery);
     };
