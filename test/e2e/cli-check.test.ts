@@ -71,6 +71,10 @@ describe('a server that runs already', () => {
     // It takes the question and says nothing.
     answer = () => undefined;
     await until('http', 'DOWN');
+    // It says so only when the cluster has answered, and the signal would end that call.
+    await expect
+      .poll(() => registrar.err, PATIENCE)
+      .toMatch(/DOWN: no answer within 200ms, rev \d+\n$/);
     registrar.kill('SIGINT');
     const { code, err } = await registrar.ended;
     expect(code).toBe(0);

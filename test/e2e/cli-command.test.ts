@@ -189,6 +189,9 @@ describe('the cluster', () => {
 
   it('says when the next member may be stopped, and that a new one has nothing to upgrade', async () => {
     await cluster.kill('r3');
+    // Where r3 led, the others would be blamed until they have elected one of them.
+    await cluster.untilLeader();
+    for (const name of ['r1', 'r2']) await cluster.untilReady(name);
     const { code, err } = await processes.run('status', '--wait', '--timeout', '1s');
     expect(code).toBe(124);
     // For two seconds the others do not know either.

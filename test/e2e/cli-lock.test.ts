@@ -16,8 +16,13 @@ const { processes } = rig;
 const said = (process: Process, text: string): Promise<string> =>
   process.until(({ lines }) => lines.find((line) => line.includes(text)));
 
-const holding = async (name: string, script: string): Promise<Process> => {
-  const process = processes.start('lock', name, '--', 'sh', '-c', `echo mine $$; ${script}`);
+/** With `onTerm` the command runs that script at SIGTERM, from the moment in which it says that it holds the lock. */
+const holding = async (name: string, onTerm?: string): Promise<Process> => {
+  const script =
+    onTerm === undefined
+      ? 'echo mine $$; exec sleep 60'
+      : `trap "${onTerm}" TERM; echo mine $$; while :; do sleep 0.1; done`;
+  const process = processes.start('lock', name, '--', 'sh', '-c', script);
   await said(process, 'mine');
   return process;
 };
@@ -36,8 +41,7 @@ function isAlive(pid: number): boolean {
 
 describe('a command behind a lock', () => {
   it('waits for the one before it, and ends as it does itself', async () => {
-    const script = 'trap "date +%s%N; exit 7" TERM; while :; do sleep 0.1; done';
-    const first = await holding('turns', script);
+    const first = await holding('turns', 'date +%s%N; exit 7');
     const second = processes.start('lock', 'turns', '--', 'date', '+%s%N');
     await second.until(({ err }) => (err.includes('waiting for /locks/turns') ? true : undefined));
     first.kill('SIGTERM');
@@ -47,7 +51,7 @@ describe('a command behind a lock', () => {
   }, 40_000);
 
   it('does not run when it is not had in time: exit code 1, or the one that was asked for', async () => {
-    const holder = await holding('busy', 'exec sleep 60');
+    const holder = await holding('busy');
     const [now, late] = await Promise.all([
       processes.run('lock', '-n', 'busy', '--', 'echo', 'never'),
       processes.run('lock', 'busy', '--timeout', '1', '-E', '99', '--', 'echo', 'never'),
@@ -70,7 +74,7 @@ describe('a command behind a lock', () => {
   }, 40_000);
 
   it('leaves the line when it is told to end while it waits', async () => {
-    const holder = await holding('line', 'exec sleep 60');
+    const holder = await holding('line');
     const waiting = processes.start('lock', 'line', '--', 'true');
     await expect.poll(() => inLine('line'), { timeout: 15_000 }).toBe(2);
     waiting.kill('SIGTERM');
@@ -81,7 +85,7 @@ describe('a command behind a lock', () => {
   }, 40_000);
 
   it('ends with the process that held the lock for it, before the next one can have it', async () => {
-    const holder = await holding('killed', 'exec sleep 60');
+    const holder = await holding('killed');
     const pid = Number(holder.lines[0]!.split(' ')[1]);
     holder.kill('SIGKILL');
     const next = processes.start('lock', 'killed', '--', 'sh', '-c', `kill -0 ${pid} || echo gone`);
@@ -89,10 +93,7 @@ describe('a command behind a lock', () => {
   }, 40_000);
 
   it('is told to end when the lock was taken away, and says so', async () => {
-    const holder = await holding(
-      'taken',
-      'trap "echo told; exit 0" TERM; while :; do sleep 0.1; done',
-    );
+    const holder = await holding('taken', 'echo told; exit 0');
     await rig.client.delete('/locks/taken', { recursive: true });
     const { code, out, err } = await holder.ended;
     expect([code, out]).toEqual([123, expect.stringContaining('told')]);
@@ -113,7 +114,7 @@ describe('a command behind a lock', () => {
   }, 60_000);
 
   it('is told to end, then killed, before a cluster that it cannot hear may give the lock away', async () => {
-    const holder = await holding('deaf', 'trap "echo told" TERM; while :; do sleep 0.1; done');
+    const holder = await holding('deaf', 'echo told');
     const pid = Number(holder.lines[0]!.split(' ')[1]);
     rig.cluster.signal('r1', 'SIGSTOP');
     const since = performance.now();

@@ -4,6 +4,7 @@
  */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { TestCluster } from '../support/cluster.js';
+import { until } from '../support/drill.js';
 import { Processes } from '../support/processes.js';
 
 const NO_QUORUM = 3;
@@ -14,6 +15,9 @@ beforeAll(async () => {
   const cluster = await TestCluster.start({ members: 2, onEnd: (close) => (closeCluster = close) });
   processes.endpoints = cluster.endpoints;
   await cluster.kill('r2');
+  // For a moment r1 still believes in its majority.
+  const ready = `http://${cluster.member('r1').httpAddress}/readyz`;
+  await until(async () => !(await fetch(ready)).ok, 'r1 knows that it has no quorum');
 }, 40_000);
 
 afterAll(async () => {

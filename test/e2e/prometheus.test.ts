@@ -54,7 +54,8 @@ async function startPrometheus(
   const file = join(folder, 'prometheus.yaml');
   writeFileSync(file, configFor(member, exporter));
   const storage = `--storage.tsdb.path=${join(folder, 'data')}`;
-  run('prometheus-node-exporter', `--web.listen-address=:${exporter}`);
+  const memoryAlone = ['--collector.disable-defaults', '--collector.meminfo'];
+  run('prometheus-node-exporter', `--web.listen-address=:${exporter}`, ...memoryAlone);
   run('prometheus', `--config.file=${file}`, storage, `--web.listen-address=127.0.0.1:${port}`);
   return { url: `http://127.0.0.1:${port}`, exporter };
 }
@@ -92,12 +93,14 @@ test('a job of ours shows the machines of services, and keeps them without membe
   await third.close();
   await until(async () => (await machines()) === both, 'one that left is not');
 
+  // A scrape that is late hides a machine until the next one. A machine that was dropped could not come back, since no member lists it.
+  const areKept = (when: string) => expect.poll(machines, { message: when }).toBe(both);
   for (const name of others) await cluster.kill(name);
   await sleep(WHILE_MS);
-  expect(await machines(), 'with one member of three').toBe(both);
+  await areKept('with one member of three');
   await cluster.kill(first!);
   await sleep(WHILE_MS);
-  expect(await machines(), 'without members').toBe(both);
+  await areKept('without members');
 
   // It has its own state, and nobody who says that this is still true.
   cluster.start(first!);
@@ -108,5 +111,5 @@ test('a job of ours shows the machines of services, and keeps them without membe
   );
   for (const path of ['/prometheus', '/prometheus?service=web', '/services/web'])
     expect((await fetch(`${base}${path}`)).status, path).toBe(503);
-  expect(await machines(), 'with a member that knows nothing yet').toBe(both);
+  await areKept('with a member that knows nothing yet');
 }, 180_000);

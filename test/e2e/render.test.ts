@@ -198,6 +198,8 @@ test.for(['nginx', 'haproxy'] as const)(
     load.phase = 'death of a server';
     process.kill(c.pid, 'SIGKILL');
     await uses('death', a, d);
+    // The proxy avoids a dead server by itself, also before its file is written again.
+    await until(() => !isIn(proxy.file, Number(c.port)), 'the dead server is struck out');
 
     load.phase = 'one member is left';
     const written = statSync(proxy.file).mtimeMs;
@@ -206,7 +208,7 @@ test.for(['nginx', 'haproxy'] as const)(
     load.phase = 'no member is left';
     await cluster.kill('r3');
     await sleep(WHILE_MS);
-    expect(load.servers).toBe([a.port, d.port].sort().join());
+    await uses('no member', a, d);
     expect(statSync(proxy.file).mtimeMs).toBe(written);
     load.phase = 'members are back';
     await cluster.startAll();

@@ -205,7 +205,6 @@ test('HAProxy keeps a user at his version, until that has no users', async (cont
   onTestFinished(async () => {
     if (haproxy.kill('SIGTERM')) await once(haproxy, 'exit');
   });
-  processes.start('render', place, '--exec', `kill -USR2 ${haproxy.pid}`);
   // Each on a connection of its own: HAProxy closes those that are idle when it reads its file again.
   const ask = async (cookie = '') => {
     const request = get(`http://127.0.0.1:${front}/`, { agent: false, headers: { cookie } });
@@ -221,6 +220,8 @@ test('HAProxy keeps a user at his version, until that has no users', async (cont
       ),
     'HAProxy answers',
   );
+  // The signal would end an HAProxy that has not started yet.
+  processes.start('render', place, '--exec', `kill -USR2 ${haproxy.pid}`);
   const users = await Promise.all(Array.from({ length: 20 }, () => ask()));
   expect(new Set(users.map(({ version }) => version))).toEqual(new Set(['7', '8']));
   for (const { cookie, version } of users) expect((await ask(cookie)).version).toBe(version);

@@ -84,6 +84,12 @@ async function serve(endpoints: readonly string[]): Promise<string[]> {
     const options = { id: `s${i}`, sessionTimeoutMs: SESSION_MS, drainOnSigterm: false };
     ids.push((await client.register('web', server.listen(0, '127.0.0.1'), options)).id);
   }
+  // A caller begins with what its member knows, and a read lets a member catch up.
+  for (const endpoint of endpoints) {
+    const reader = connect(endpoint, { learnMembers: false });
+    await reader.instances('web');
+    await reader.close();
+  }
   return ids;
 }
 

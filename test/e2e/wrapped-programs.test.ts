@@ -194,8 +194,9 @@ describe('as the first process of a container', () => {
   const canIsolate = spawnSync('unshare', [...isolated, 'true']).status === 0;
   /** Two whose parents end before them, then how many of all are left as zombies, then a signal of its own. */
   const script = `(sleep 0.1 &); (sleep 0.2 &); sleep 1
+    trap 'exit 5' HUP
     echo zombies $(grep -l '^State:.Z' /proc/[0-9]*/status | wc -l)
-    trap 'exit 5' HUP; while :; do sleep 0.1; done`;
+    while :; do sleep 0.1; done`;
 
   it('what a program leaves behind is waited for, or what to use instead is said', async (context) => {
     needs(context, canIsolate ? undefined : 'unshare may not make a process namespace here');
