@@ -134,7 +134,8 @@ test('a question takes the keys that follow at once, and gives the focus back', 
 test('a list holds its rows under the hand from the moment it is shown', async () => {
   scene = { services: 12, isInTrouble: true };
   const page = await withoutFrames('services/web');
-  await page.getByRole('button', { name: 'Drain host1-8080' }).focus();
+  // A button that acts would lose the focus, since it is disabled while the page sleeps.
+  await page.getByRole('button', { name: 'host1-8080', exact: true }).focus();
   scene = { services: 12, isInTrouble: false };
   // A page that wakes asks for its view again.
   for (const event of ['freeze', 'resume'])
