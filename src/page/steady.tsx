@@ -3,7 +3,7 @@
  * is new waits behind a button, and what has gone stays, marked.
  */
 import type { JSX, RefObject } from 'preact';
-import { useLayoutEffect, useRef } from 'preact/hooks';
+import { useEffect, useRef } from 'preact/hooks';
 import { clock, now } from './clock.js';
 
 const HAND_MS = 10_000;
@@ -52,7 +52,7 @@ export function useSteady<T>(
         return { row: now ?? row, isGone: now === undefined };
       })
     : list.map((row) => ({ row, isGone: false }));
-  useLayoutEffect(() => {
+  useEffect(() => {
     before.current = { subject, rows };
   });
   // Looked at again each second, until the hand is gone.

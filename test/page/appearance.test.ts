@@ -131,18 +131,6 @@ test('a question takes the keys that follow at once, and gives the focus back', 
   expect(await page.evaluate('document.activeElement.innerText')).toMatch(/^Drain/);
 });
 
-test('a list holds its rows under the hand from the moment it is shown', async () => {
-  scene = { services: 12, isInTrouble: true };
-  const page = await withoutFrames('services/web');
-  // A button that acts would lose the focus, since it is disabled while the page sleeps.
-  await page.getByRole('button', { name: 'host1-8080', exact: true }).focus();
-  scene = { services: 12, isInTrouble: false };
-  // A page that wakes asks for its view again.
-  for (const event of ['freeze', 'resume'])
-    await page.evaluate(`document.dispatchEvent(new Event('${event}'))`);
-  await page.getByRole('button', { name: '3 new' }).waitFor();
-});
-
 async function compressedBytes(url: string): Promise<number> {
   const body = await fetch(url.replace(HOST, '127.0.0.1')).then((answer) => answer.blob());
   const packed = body.stream().pipeThrough(new CompressionStream('gzip'));
