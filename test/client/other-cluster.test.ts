@@ -146,6 +146,35 @@ describe('a client of endpoints that belong to two clusters', () => {
     expect((await set).revision).toBeGreaterThan(0);
   });
 
+  test('does not take one of them for its own because the other is late', async () => {
+    const { tree, cluster, time } = start([A, B], { [B]: OTHER });
+    await failure(tree.get('/x'));
+    cluster.member(B).isHung = true;
+    const set = failure(tree.set('/x', '1'));
+    await time.advance(3_000);
+    expect(await set).toMatchObject({ code: 'WRONG_CLUSTER', outcome: 'not-applied' });
+    expect((await set).message).toContain('a:1 to ours, b:1 to other');
+    expect(cluster.applied).toEqual([]);
+  });
+
+  test.each(['hangs', 'is dead'])(
+    'uses the one that is left when the other %s for long',
+    async (how) => {
+      const { tree, cluster, time } = start([A, B], { [B]: OTHER });
+      await failure(tree.get('/x'));
+      if (how === 'hangs') cluster.member(B).isHung = true;
+      else cluster.member(B).crash();
+      // Calls that fail meanwhile do not put it off.
+      for (let i = 0; i < 5; i++) {
+        tree.get('/x').catch(() => undefined);
+        await time.advance(2_000);
+      }
+      const set = tree.set('/x', '1');
+      await time.advance(4_000);
+      expect((await set).revision).toBeGreaterThan(0);
+    },
+  );
+
   test('stays with its own when one goes over to others, also while its own is away', async () => {
     const started = start([A, B]);
     const { tree, cluster, time, links, warnings } = started;

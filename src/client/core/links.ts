@@ -314,17 +314,19 @@ export class Links {
     return link;
   }
 
-  #begin(): void {
+  #begin(former?: FirstContact): void {
     this.isSure = false;
     const over = (error: RollcallError | undefined, members: readonly MemberInfo[]): void => {
       this.#contact = undefined;
       this.isSure = true;
       if (error === undefined) this.#settleDown(members);
       for (const tell of this.#unsure.splice(0)) tell(error);
-      if (error !== undefined) this.#tear(error);
+      if (error !== undefined) this.#tear(error, contact);
     };
     const { time, endpoints } = this.#options;
-    this.#contact = new FirstContact({ time, endpoints, over, undecided: () => this.#keepWarm() });
+    const undecided = () => this.#keepWarm();
+    const contact = new FirstContact({ time, endpoints, over, undecided }, former);
+    this.#contact = contact;
   }
 
   /** From now on calls say for which history they are meant. */
@@ -337,14 +339,14 @@ export class Links {
   }
 
   /** It is not known which cluster is meant, so none is used. */
-  #tear(error: RollcallError): void {
+  #tear(error: RollcallError, contact: FirstContact): void {
     const { endpoints, time } = this.#options;
     const links = [this.#current, this.#warm];
     this.dismissWarm('belongs to another cluster');
     if (this.#current !== undefined) this.leave(this.#current.channel, error);
     for (const link of links) if (link !== undefined) endpoints.succeeded(link.channel.endpoint);
     this.#notBeforeMs = time.nowMs() + TORN_MS;
-    this.#begin();
+    this.#begin(contact);
   }
 
   /** Whose is it? The one in use says it by itself, unless there is another that may say otherwise. */

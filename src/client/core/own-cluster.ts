@@ -100,8 +100,16 @@ function fieldsOf(own: History, { endpoint, history }: Word): object {
 /** For both, from the first connection on; members that are well answer in milliseconds. */
 const WAIT_MS = 500;
 const MEMBERS = 2;
+/** Once endpoints of two clusters were found, silence settles nothing for this long: a member that is only late has answered by then. */
+const TORN_KEPT_MS = 10_000;
 /** The role of a member that the one that answers has not heard of lately. */
 const UNREACHABLE = 'unreachable';
+
+/** Endpoints were found to belong to different clusters. */
+interface Tear {
+  readonly error: RollcallError;
+  readonly atMs: number;
+}
 
 interface ContactTerms {
   readonly time: Time;
@@ -115,7 +123,7 @@ interface ContactTerms {
 /**
  * A client that was given several endpoints asks whose they are before it sends anything: endpoints of two clusters would
  * answer by turns, and each answer would look right. One member settles it when it is in touch with all of them; otherwise
- * two are asked. Whoever stays silent is not waited for.
+ * two are asked. Whoever stays silent is not waited for, but what was found shortly before stands until it is disproved.
  */
 export class FirstContact {
   readonly #terms: ContactTerms;
@@ -128,9 +136,12 @@ export class FirstContact {
   /** Another member is wanted at once. */
   isUndecided = false;
   #cancel: Cancel | undefined;
+  #tear: Tear | undefined;
 
-  constructor(terms: ContactTerms) {
+  /** `former`: the contact before this one, which found different clusters. */
+  constructor(terms: ContactTerms, former?: FirstContact) {
     this.#terms = terms;
+    if (former !== undefined) this.#tear = former.#tear;
   }
 
   /** A connection was made. `refused`: the member does not let this client in. */
@@ -162,7 +173,7 @@ export class FirstContact {
   #heard({ endpoint, history }: Channel, members: readonly MemberInfo[]): void {
     this.#words.set(endpoint, history);
     this.#members = members;
-    if (this.#isAlone || this.#words.size === MEMBERS || this.#areAll(members)) return this.#end();
+    if (this.#isAlone || this.#isSettled) return this.#end();
     this.#needAnother();
   }
 
@@ -171,9 +182,12 @@ export class FirstContact {
     if (!this.#isOver) this.#terms.undecided();
   }
 
-  /** An address that the cluster does not reach now may be another's by now. */
-  #areAll(members: readonly MemberInfo[]): boolean {
-    const reached = new Set(members.map(({ address, role }) => role !== UNREACHABLE && address));
+  /** Enough members have answered. An address that the cluster does not reach now may be another's by now. */
+  get #isSettled(): boolean {
+    if (this.#words.size >= MEMBERS) return true;
+    const reached = new Set(
+      this.#members.map(({ address, role }) => role !== UNREACHABLE && address),
+    );
     return this.#terms.endpoints.all.every((endpoint) => reached.has(endpoint));
   }
 
@@ -181,7 +195,11 @@ export class FirstContact {
     if (this.#isOver) return;
     this.stop();
     const lineages = new Set([...this.#words.values()].flatMap((word) => word?.lineage ?? []));
-    this.#terms.over(lineages.size > 1 ? torn(this.#words) : undefined, this.#members);
+    const nowMs = this.#terms.time.nowMs();
+    if (lineages.size > 1) this.#tear = { error: torn(this.#words), atMs: nowMs };
+    else if (this.#isSettled) this.#tear = undefined;
+    const isTorn = this.#tear !== undefined && nowMs - this.#tear.atMs < TORN_KEPT_MS;
+    this.#terms.over(isTorn ? this.#tear?.error : undefined, this.#members);
   }
 }
 
