@@ -20,6 +20,7 @@ interface Setup extends Partial<Pick<ConnectionOptions, 'session' | 'failFast' |
   readonly root?: Root;
   readonly dials?: Dials;
   readonly log?: ClientLogger;
+  readonly learnMembers?: boolean;
 }
 
 export function setUp({
@@ -27,6 +28,7 @@ export function setUp({
   root = NO_ROOT,
   dials = new Dials(),
   log = NO_LOG,
+  learnMembers = false,
   ...options
 }: Setup = {}) {
   const cluster = new TwinCluster(endpoints);
@@ -37,7 +39,7 @@ export function setUp({
     open: cluster.open,
     time,
     random,
-    learnMembers: false,
+    learnMembers,
     log,
     dials,
   });

@@ -146,10 +146,10 @@ describe('a client of endpoints that belong to two clusters', () => {
     expect((await set).revision).toBeGreaterThan(0);
   });
 
-  test('does not take one of them for its own because the other is late', async () => {
+  test.each([A, B])('does not take one of them for its own because %s is late', async (late) => {
     const { tree, cluster, time } = start([A, B], { [B]: OTHER });
     await failure(tree.get('/x'));
-    cluster.member(B).isHung = true;
+    cluster.member(late).isHung = true;
     const set = failure(tree.set('/x', '1'));
     await time.advance(3_000);
     expect(await set).toMatchObject({ code: 'WRONG_CLUSTER', outcome: 'not-applied' });
@@ -157,23 +157,34 @@ describe('a client of endpoints that belong to two clusters', () => {
     expect(cluster.applied).toEqual([]);
   });
 
-  test.each(['hangs', 'is dead'])(
-    'uses the one that is left when the other %s for long',
-    async (how) => {
-      const { tree, cluster, time } = start([A, B], { [B]: OTHER });
-      await failure(tree.get('/x'));
-      if (how === 'hangs') cluster.member(B).isHung = true;
-      else cluster.member(B).crash();
-      // Calls that fail meanwhile do not put it off.
-      for (let i = 0; i < 5; i++) {
-        tree.get('/x').catch(() => undefined);
-        await time.advance(2_000);
-      }
-      const set = tree.set('/x', '1');
-      await time.advance(4_000);
-      expect((await set).revision).toBeGreaterThan(0);
-    },
-  );
+  test.each([
+    [A, 'hangs'],
+    [B, 'hangs'],
+    [A, 'is dead'],
+    [B, 'is dead'],
+  ])('uses the one that is left when %s %s for long', async (gone, how) => {
+    const { tree, cluster, time } = start([A, B], { [B]: OTHER });
+    await failure(tree.get('/x'));
+    if (how === 'hangs') cluster.member(gone).isHung = true;
+    else cluster.member(gone).crash();
+    // Calls that fail meanwhile do not put it off.
+    for (let i = 0; i < 5; i++) {
+      tree.get('/x').catch(() => undefined);
+      await time.advance(2_000);
+    }
+    const set = tree.set('/x', '1');
+    await time.advance(6_000);
+    expect((await set).revision).toBeGreaterThan(0);
+  });
+
+  test('learns no members until that is ruled out: two of one cluster would agree, and settle it', async () => {
+    const { tree, links } = setUp({ endpoints: [A, B], learnMembers: true });
+    const known = () => links.describe().map(({ endpoint }) => endpoint);
+    links.learn([A, B, 'c:1']);
+    expect(known()).not.toContain('c:1');
+    await tree.set('/x', '1');
+    expect(known()).toContain('c:1');
+  });
 
   test('stays with its own when one goes over to others, also while its own is away', async () => {
     const started = start([A, B]);

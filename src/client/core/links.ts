@@ -89,6 +89,8 @@ export class Links {
   #learnedAtMs = Number.NEGATIVE_INFINITY;
   /** Until it is over. */
   #contact: FirstContact | undefined;
+  /** Where a member has said that all are, during the first contact. */
+  #toldEarly: readonly string[] | undefined;
   #unsure: ((error: RollcallError | undefined) => void)[] = [];
   #current: Link | undefined;
   #warm: Link | undefined;
@@ -171,6 +173,8 @@ export class Links {
     this.#current = link;
     if (!link.isConnected) this.#alarm.by(nowMs + this.#aloneMs);
     else if (!this.isSure) this.#keepWarm();
+    // With nobody else to ask, the first contact has ended just now, and may have left this connection.
+    if (this.#current !== link) return this.current();
     this.state.set(this.state.value === 'IDLE' ? 'CONNECTING' : this.state.value);
     return link.channel;
   }
@@ -316,6 +320,7 @@ export class Links {
 
   #begin(former?: FirstContact): void {
     this.isSure = false;
+    this.#toldEarly = undefined;
     const over = (error: RollcallError | undefined, members: readonly MemberInfo[]): void => {
       this.#contact = undefined;
       this.isSure = true;
@@ -335,7 +340,8 @@ export class Links {
     for (const link of [this.#current, this.#warm]) {
       if (link !== undefined) this.cluster.hear(link.channel.endpoint, link.channel.history, nowMs);
     }
-    if (members.length > 0) this.learn(addressesOf(members));
+    const addresses = members.length > 0 ? addressesOf(members) : this.#toldEarly;
+    if (addresses !== undefined) this.learn(addresses);
   }
 
   /** It is not known which cluster is meant, so none is used. */
@@ -463,10 +469,14 @@ export class Links {
     );
   }
 
-  /** A member has said where they are. */
+  /** A member has said where they are. That waits until the cluster is settled: two of its members would agree, and outvote another. */
   learn(addresses: readonly string[]): void {
     const { endpoints, learnMembers, time } = this.#options;
     if (!learnMembers || this.state.value === 'CLOSED') return;
+    if (!this.isSure) {
+      this.#toldEarly = addresses;
+      return;
+    }
     const nowMs = time.nowMs();
     this.#learnedAtMs = nowMs;
     endpoints.learn(addresses);
