@@ -33,8 +33,9 @@ describe('A change that was sent to a member that hangs', () => {
   ])('ends by its deadline, unknown: %s', async (_what, act) => {
     await client.ready();
     const call = whilePaused(() => act(200));
-    // Timers ring in their order, also on a machine that is late for both.
-    await expect(Promise.race([call, sleep(400)])).rejects.toMatchObject({ outcome: 'unknown' });
+    // These timers are as late as the client's. After a stall the client first reads what has come, so the wait has two steps.
+    const tooLate = sleep(350).then(() => sleep(50));
+    await expect(Promise.race([call, tooLate])).rejects.toMatchObject({ outcome: 'unknown' });
   });
 
   test('stays unknown when another attempt finds nothing left to do', async () => {

@@ -114,8 +114,10 @@ describe('a command', () => {
     const file = join(folder, 'pid');
     const pid = () => (existsSync(file) ? Number(readFileSync(file, 'utf8')) : 0);
     await expect.poll(pid, { ...PATIENCE, message: how }).toBeGreaterThan(0);
+    watch.kill(signal);
     // Signals that a process handles within half a second are one press of Ctrl-C, and a busy one handles the first late.
-    while (watch.child.kill(signal)) await sleep(600);
+    await sleep(2_000);
+    watch.kill(signal);
     await watch.ended;
     await expect.poll(() => existsSync(`/proc/${pid()}`), PATIENCE).toBe(false);
   });

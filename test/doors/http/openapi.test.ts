@@ -211,7 +211,10 @@ test('whatever is asked, the member answers as it says, and lives', {
   const { session } = (await http.ask('/sessions')).body.sessions[0];
   for (const made of rightRequests(session)) await check(made);
   expect(seen).toEqual(new Set(described().map(({ verb, path }) => `${verb} ${path}`)));
+  seen.clear();
   const numRuns = scaled(1_000, 50_000);
   await fc.assert(fc.asyncProperty(requests(), check), { numRuns });
   expect(http.harness.member.service.status().hasQuorum).toBe(true);
+  // Random requests get past the checks too. Most operations need no more than a name.
+  expect(seen.size).toBeGreaterThan(described().length / 2);
 });
