@@ -76,7 +76,7 @@ test('who waits beside it goes on when the one who leads is gone', async () => {
     gone.signal,
   );
   const isOver = expect(first).rejects.toMatchObject({ code: 'ABORTED' });
-  await expect.poll(() => seen).toEqual(['first']);
+  await vi.waitFor(() => expect(seen).toEqual(['first']));
   const second = conduct(
     conductor(() => seen.push('second')),
     AbortSignal.timeout(15_000),
@@ -123,7 +123,7 @@ test('it is paused, goes on and is taken back from anywhere, and who leads it en
     conductor(({ state }) => seen.push(state)),
     AbortSignal.timeout(15_000),
   );
-  await expect.poll(() => seen).toEqual(['running']);
+  await vi.waitFor(() => expect(seen).toEqual(['running']));
   await alter(client, service, to('paused'));
   await vi.waitFor(() => expect(seen).toEqual(['running', 'paused']), 5_000);
   await alter(client, service, to('running'));

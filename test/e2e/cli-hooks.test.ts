@@ -106,18 +106,19 @@ describe('a command', () => {
   }, 40_000);
 
   it.each([
-    ['killed', 'SIGKILL'],
-    ['told to end again', 'SIGTERM'],
-  ] as const)('ends with a watch that is %s', { timeout: 40_000 }, async (how, signal) => {
+    ['killed', ['SIGKILL']],
+    ['told to end again', ['SIGTERM', 'SIGTERM']],
+  ] as const)('ends with a watch that is %s', { timeout: 40_000 }, async (how, signals) => {
     const script = noting(`echo $$ > ${join(folder, 'pid')}; exec sleep 600`);
     const watch = processes.start('watch', 'cut-short', '--exec', script);
     const file = join(folder, 'pid');
     const pid = () => (existsSync(file) ? Number(readFileSync(file, 'utf8')) : 0);
     await expect.poll(pid, { ...PATIENCE, message: how }).toBeGreaterThan(0);
-    watch.kill(signal);
-    // Signals that a process handles within half a second are one press of Ctrl-C, and a busy one handles the first late.
-    await sleep(2_000);
-    watch.kill(signal);
+    for (const signal of signals) {
+      watch.kill(signal);
+      // Two at once are one press of Ctrl-C.
+      await sleep(600);
+    }
     await watch.ended;
     await expect.poll(() => existsSync(`/proc/${pid()}`), PATIENCE).toBe(false);
   });

@@ -142,8 +142,6 @@ test('two fifths behind a network that is cut stay listed, and are back without 
   for (const way of ways) way.blackhole();
   progress('cut');
   await sleep(CUT_MS + SESSION_MS);
-  // A new leader begins every countdown again.
-  await until(() => suspects() >= lost, 'their sessions have ended');
   const doubted = suspects();
   for (const way of ways) way.heal();
   const healedAtMs = performance.now();
@@ -160,7 +158,6 @@ test('two fifths that are killed stay listed as suspects, and nobody calls them'
   doomed.kill('SIGKILL');
   progress('killed');
   await sleep(CUT_MS + SESSION_MS);
-  await until(() => suspects() >= lost, 'their sessions have ended');
   report('killed', calls, listed());
   expect([listed(), suspects(), calls.failed]).toEqual([SERVERS, lost, 0]);
   expect((await caller.admin.dropSuspects('web')).instances).toBe(lost);

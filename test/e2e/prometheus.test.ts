@@ -54,6 +54,7 @@ async function startPrometheus(
   const file = join(folder, 'prometheus.yaml');
   writeFileSync(file, configFor(member, exporter));
   const storage = `--storage.tsdb.path=${join(folder, 'data')}`;
+  // A scrape has one second, and the test needs only the memory.
   const memoryAlone = ['--collector.disable-defaults', '--collector.meminfo'];
   run('prometheus-node-exporter', `--web.listen-address=:${exporter}`, ...memoryAlone);
   run('prometheus', `--config.file=${file}`, storage, `--web.listen-address=127.0.0.1:${port}`);
@@ -93,14 +94,12 @@ test('a job of ours shows the machines of services, and keeps them without membe
   await third.close();
   await until(async () => (await machines()) === both, 'one that left is not');
 
-  // A scrape that is late hides a machine until the next one. A machine that was dropped could not come back, since no member lists it.
-  const areKept = (when: string) => expect.poll(machines, { message: when }).toBe(both);
   for (const name of others) await cluster.kill(name);
   await sleep(WHILE_MS);
-  await areKept('with one member of three');
+  expect(await machines(), 'with one member of three').toBe(both);
   await cluster.kill(first!);
   await sleep(WHILE_MS);
-  await areKept('without members');
+  expect(await machines(), 'without members').toBe(both);
 
   // It has its own state, and nobody who says that this is still true.
   cluster.start(first!);
@@ -111,5 +110,5 @@ test('a job of ours shows the machines of services, and keeps them without membe
   );
   for (const path of ['/prometheus', '/prometheus?service=web', '/services/web'])
     expect((await fetch(`${base}${path}`)).status, path).toBe(503);
-  await areKept('with a member that knows nothing yet');
+  expect(await machines(), 'with a member that knows nothing yet').toBe(both);
 }, 180_000);

@@ -208,7 +208,7 @@ test.for(['nginx', 'haproxy'] as const)(
     load.phase = 'no member is left';
     await cluster.kill('r3');
     await sleep(WHILE_MS);
-    await uses('no member', a, d);
+    expect(load.servers).toBe([a.port, d.port].sort().join());
     expect(statSync(proxy.file).mtimeMs).toBe(written);
     load.phase = 'members are back';
     await cluster.startAll();

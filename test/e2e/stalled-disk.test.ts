@@ -32,7 +32,8 @@ test('C2: a leader whose syncs do not end gives up the lead', async (context) =>
   const count = load.count;
   await until(() => load.count > count + 50, 'writes are acknowledged again', STALL_MS);
   const servedMs = performance.now() - startMs;
-  await expect.poll(() => cluster.member(stalled).log).toContain('the disk of the log has stalled');
+  const { log } = cluster.member(stalled);
+  expect(log).toContain('the disk of the log has stalled');
   const disks = async () => (await client.members()).map(({ disk }) => disk);
   await until(async () => (await disks()).includes('stalled'), 'everybody knows');
   figure('a leader whose syncs do not end: to fifty writes under another', seconds(servedMs));

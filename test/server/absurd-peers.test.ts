@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { encodeBody } from '../../src/codec/command.js';
 import { type RunningMember, startMember } from '../../src/server/main.js';
+import type { EndWord } from '../../src/transport/link/frame.js';
 import type { History } from '../../src/types/history.js';
 import { asClusterId, asIndex, asMemberId, asSessionId, asTerm } from '../../src/types/ids.js';
 import type { Run } from '../../src/types/log.js';
@@ -73,25 +74,15 @@ interface Rogue {
   readonly messages: readonly PeerMessage[];
 }
 
-function linkOf(address: string, rogue: Rogue): RawLink {
+/** Speaks to a member's peer port and waits a little for how that ends; undefined: it was not sent away. */
+async function speak(address: string, rogue: Rogue): Promise<EndWord | undefined> {
   const link = new RawLink(address);
   const history = { ...members[0]!.service.status().history, ...rogue.history };
   link.say(helloFrame({ history, memberId: asMemberId(rogue.id), name: 'rogue' }));
   link.say(...messageFrames(rogue.messages));
-  return link;
-}
-
-/** Speaks to a member's peer port, and stays a little unless it is sent away. */
-async function speak(address: string, rogue: Rogue): Promise<void> {
-  const link = linkOf(address, rogue);
-  await Promise.race([link.ended, pause(150)]);
+  const end = await Promise.race([link.ended, pause(150)]);
   link.close();
-}
-
-async function expectRefused(address: string, rogue: Rogue): Promise<void> {
-  const link = linkOf(address, rogue);
-  expect(await link.ended).toMatchObject({ isRefused: true });
-  link.close();
+  return end;
 }
 
 const pause = (ms: number): Promise<undefined> =>
@@ -182,10 +173,11 @@ it('a stranger who speaks in the name of others, and one under the own id', asyn
       const other = selfOf(members[(i + 1) % 3]!).id;
       const named = absurd(other, id, term + 5);
       await speak(addresses[i]!, { id: STRANGER, messages: named });
-      await expectRefused(addresses[i]!, { id, messages: absurd(id, id, term + 5) });
+      const own = await speak(addresses[i]!, { id, messages: absurd(id, id, term + 5) });
+      expect(own).toMatchObject({ isRefused: true });
       for (const history of [{ lineage: asClusterId('d'.repeat(32)) }, { generation: 99 }]) {
         const elsewhere = { id: other, history, messages: named };
-        await expectRefused(addresses[i]!, elsewhere);
+        expect(await speak(addresses[i]!, elsewhere)).toMatchObject({ isRefused: true });
       }
     }
   });

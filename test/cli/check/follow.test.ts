@@ -31,8 +31,7 @@ class Roll implements Told {
 
   follow(target: CheckTarget, terms: Partial<CheckTerms> = {}): Promise<void> {
     const say = (text: string): void => void this.said.push(text);
-    // No probe runs out of time unless its test is about that, and says so.
-    const timing = { intervalMs: 10, timeoutMs: 60_000, rise: 2, fall: 2 };
+    const timing = { intervalMs: 10, timeoutMs: 100, rise: 2, fall: 2 };
     onTestFinished(() => this.end());
     return followCheck(this, { target, ...timing, say, ...terms }, new AbortController().signal);
   }
@@ -144,7 +143,7 @@ it('says what is wrong now when that has changed, STARTING or DOWN, each reason 
 it('ends with the registration, in the middle of a probe', async () => {
   const port = await silentServer();
   const roll = new Roll();
-  const following = roll.follow(http(port));
+  const following = roll.follow(http(port), { timeoutMs: 60_000 });
   roll.end();
   await following;
   expect(roll.told).toEqual([]);

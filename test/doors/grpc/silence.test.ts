@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { connect as connectHttp2 } from 'node:http2';
+import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2';
 import { Worker } from 'node:worker_threads';
 import { Client, credentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
@@ -107,17 +107,22 @@ it('a client that ends its streams without an error begins the grace of each of 
 });
 
 it('only a connection that says nothing is asked for a sign of life', async () => {
-  const [quiet, speaking] = [0, 1].map(() => {
+  const pings = async (speak: (session: ClientHttp2Session) => void) => {
     const session = connectHttp2(`http://${harness.address}`);
-    onTestFinished(() => session.destroy());
-    const heard = { session, pings: 0 };
-    session.on('ping', () => heard.pings++);
-    return heard;
-  });
-  const speech = setInterval(() => speaking!.session.ping(() => {}), 20);
-  onTestFinished(() => clearInterval(speech));
-  await expect.poll(() => quiet!.pings).toBeGreaterThan(1);
-  expect(speaking!.pings).toBe(0);
+    let count = 0;
+    session.on('ping', () => count++);
+    const speaking = setInterval(() => speak(session), 20);
+    await new Promise((resolve) => setTimeout(resolve, 700));
+    clearInterval(speaking);
+    session.destroy();
+    return count;
+  };
+  const [ofQuiet, ofSpeaking] = await Promise.all([
+    pings(() => {}),
+    pings((session) => void session.ping(() => {})),
+  ]);
+  expect(ofQuiet).toBeGreaterThan(1);
+  expect(ofSpeaking).toBe(0);
 });
 
 it('a spare connection, which has no call, is asked later than one that has', async () => {
