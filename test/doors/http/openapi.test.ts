@@ -96,12 +96,22 @@ function valueFor(schema: Schema): fc.Arbitrary<unknown> {
   }
 }
 
-function bodyFor({ requestBody }: Described): fc.Arbitrary<string | Uint8Array | undefined> {
+/** Valid bodies, by the last name in the path of their operation. */
+const BODIES: Readonly<Record<string, object>> = {
+  '{id}': { address: '10.0.0.1', port: 80 },
+  settings: { fields: { expected: '2' } },
+  override: { action: 'drain', reason: 'test', for: '1h' },
+};
+
+const validBody = (path: string): string => JSON.stringify(BODIES[path.split('/').at(-1)!] ?? {});
+
+function bodyFor({ path, requestBody }: Described): fc.Arbitrary<string | Uint8Array | undefined> {
   if (requestBody === undefined) return fc.constant(undefined);
   const schema = requestBody.content['application/json']?.schema;
   if (schema === undefined) return fc.uint8Array({ maxLength: 100 });
   return fc.oneof(
     { weight: 6, arbitrary: valueFor(schema).map((value) => JSON.stringify(value)) },
+    { weight: 4, arbitrary: fc.constant(validBody(path)) },
     { weight: 1, arbitrary: fc.json() },
     { weight: 1, arbitrary: fc.string() },
   );
@@ -147,13 +157,6 @@ function send({ row, said, body }: Made): Promise<Response> {
   return fetch(`${http.base}/api/v1${path}?${query}`, options as RequestInit);
 }
 
-/** Bodies that are right, by the last name of their path. */
-const BODIES: Readonly<Record<string, object>> = {
-  '{id}': { address: '10.0.0.1', port: 80 },
-  settings: { fields: { expected: '2' } },
-  override: { action: 'drain', reason: 'test', for: '1h' },
-};
-
 /** One request for each operation that succeeds in this order: chance seldom registers an instance or hits a session. */
 function rightRequests(session: number): Made[] {
   const names: Readonly<Record<string, string>> = {
@@ -165,7 +168,7 @@ function rightRequests(session: number): Made[] {
   const made = (row: Described): Made => ({
     row,
     said: row.parameters.map(({ name, in: place }) => (place === 'path' ? names[name] : undefined)),
-    body: row.requestBody && JSON.stringify(BODIES[row.path.split('/').at(-1)!] ?? {}),
+    body: row.requestBody && validBody(row.path),
   });
   const by = (wanted: string) =>
     described()
@@ -215,6 +218,5 @@ test('whatever is asked, the member answers as it says, and lives', {
   const numRuns = scaled(1_000, 50_000);
   await fc.assert(fc.asyncProperty(requests(), check), { numRuns });
   expect(http.harness.member.service.status().hasQuorum).toBe(true);
-  // Random requests get past the checks too. Most operations need no more than a name.
-  expect(seen.size).toBeGreaterThan(described().length / 2);
+  expect(seen.size).toBeGreaterThan(described().length * 0.7);
 });
