@@ -177,7 +177,7 @@ describe('a client of endpoints that belong to two clusters', () => {
     expect((await set).revision).toBeGreaterThan(0);
   });
 
-  test('learns no members until that is ruled out: two of one cluster would agree, and settle it', async () => {
+  test('adds no members to its endpoints before the first contact is over', async () => {
     const { tree, links } = setUp({ endpoints: [A, B], learnMembers: true });
     const known = () => links.describe().map(({ endpoint }) => endpoint);
     links.learn([A, B, 'c:1']);

@@ -89,7 +89,7 @@ export class Links {
   #learnedAtMs = Number.NEGATIVE_INFINITY;
   /** Until it is over. */
   #contact: FirstContact | undefined;
-  /** Where a member has said that all are, during the first contact. */
+  /** The addresses of the members, if a member named them during the first contact. */
   #toldEarly: readonly string[] | undefined;
   #unsure: ((error: RollcallError | undefined) => void)[] = [];
   #current: Link | undefined;
@@ -173,7 +173,7 @@ export class Links {
     this.#current = link;
     if (!link.isConnected) this.#alarm.by(nowMs + this.#aloneMs);
     else if (!this.isSure) this.#keepWarm();
-    // With nobody else to ask, the first contact has ended just now, and may have left this connection.
+    // `#keepWarm` can end the first contact, which closes this connection if the endpoints belong to two clusters.
     if (this.#current !== link) return this.current();
     this.state.set(this.state.value === 'IDLE' ? 'CONNECTING' : this.state.value);
     return link.channel;
@@ -469,7 +469,10 @@ export class Links {
     );
   }
 
-  /** A member has said where they are. That waits until the cluster is settled: two of its members would agree, and outvote another. */
+  /**
+   * Adds the addresses of the members to the endpoints. During the first contact they are only kept: otherwise it could ask two members of
+   * one cluster, and miss the endpoint of another.
+   */
   learn(addresses: readonly string[]): void {
     const { endpoints, learnMembers, time } = this.#options;
     if (!learnMembers || this.state.value === 'CLOSED') return;

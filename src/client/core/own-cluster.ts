@@ -100,7 +100,7 @@ function fieldsOf(own: History, { endpoint, history }: Word): object {
 /** For both, from the first connection on; members that are well answer in milliseconds. */
 const WAIT_MS = 500;
 const MEMBERS = 2;
-/** Once endpoints of two clusters were found, silence settles nothing for this long: a member that is only late has answered by then. */
+/** After endpoints of two clusters were found, calls fail for this long even if one endpoint is silent: its member may only be late. */
 const TORN_KEPT_MS = 10_000;
 /** The role of a member that the one that answers has not heard of lately. */
 const UNREACHABLE = 'unreachable';
@@ -123,7 +123,7 @@ interface ContactTerms {
 /**
  * A client that was given several endpoints asks whose they are before it sends anything: endpoints of two clusters would
  * answer by turns, and each answer would look right. One member settles it when it is in touch with all of them; otherwise
- * two are asked. Whoever stays silent is not waited for, but what was found shortly before stands until it is disproved.
+ * two are asked. A silent member is not waited for, and does not undo a finding of two clusters from the last `TORN_KEPT_MS`.
  */
 export class FirstContact {
   readonly #terms: ContactTerms;
