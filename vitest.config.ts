@@ -2,7 +2,7 @@
  * Two kinds of tests, one after the other. What runs in the test's own process shares that process with the
  * files before it, for loading the product costs more than most of them. What starts processes has its own
  * for each file, so that nothing one leaves behind reaches another. The rows of the fault table that take too
- * long for every day are run by `npm run faults`, which says so.
+ * long for every day are run by `node test/tools/fault-table.mjs`, which says so.
  */
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';

@@ -29,7 +29,7 @@ test('docs/guarantees.md names every promise once', () => {
 
 test('every script of package.json runs a file that is there', () => {
   const { scripts } = JSON.parse(read('package.json')) as { scripts: Record<string, string> };
-  const files = Object.values(scripts).flatMap((line) => line.match(/scripts\/\S+\.mjs/g) ?? []);
+  const files = Object.values(scripts).flatMap((line) => line.match(/\S+\.mjs/g) ?? []);
   const missing = files.filter((file) => !existsSync(new URL(`../${file}`, import.meta.url)));
   expect(missing).toEqual([]);
 });

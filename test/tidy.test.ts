@@ -55,8 +55,11 @@ function read(folder: string): Map<string, string> {
 }
 
 const src = new Map([...read('src')].filter(([path]) => !path.startsWith('src/gen/')));
-const tests = read('test');
-const all = new Map([...src, ...tests, ...read('scripts')]);
+/** Standalone programs. They follow the same size and header rules as `src`. */
+const PROGRAM_FOLDERS = ['scripts', 'docs/examples', 'cluster/grafana', 'test/bench', 'test/tools'];
+const programs = new Map(PROGRAM_FOLDERS.flatMap((folder) => [...read(folder)]));
+const tests = new Map([...read('test')].filter(([path]) => !programs.has(path)));
+const all = new Map([...src, ...tests, ...programs]);
 
 type Check = (path: string, source: string) => string[];
 const over = (files: ReadonlyMap<string, string>, check: Check) =>
@@ -80,7 +83,7 @@ describe('the repository', () => {
   });
 
   test('keeps files and functions short', () => {
-    expect(over(new Map([...src, ...read('scripts')]), sizeProblems)).toEqual([]);
+    expect(over(new Map([...src, ...programs]), sizeProblems)).toEqual([]);
     const long = over(tests, sizeProblems).filter((problem) => problem.includes('allowed'));
     expect(long).toEqual([]);
   });
@@ -96,7 +99,7 @@ describe('the repository', () => {
   });
 
   test('says at the top of each source what it owns', () => {
-    expect(over(new Map([...src, ...read('scripts')]), headerProblems)).toEqual([]);
+    expect(over(new Map([...src, ...programs]), headerProblems)).toEqual([]);
   });
 
   test('focuses and mutes no test', () => {
@@ -142,7 +145,7 @@ test('the map of the code and its comments name files that there are', () => {
   const paths = [...all.keys(), ...listFiles('src/gen')].map((path) => `/${path}`);
   const exists = (name: string): boolean => paths.some((path) => path.endsWith(`/${name}`));
   const map = readFileSync(join(ROOT, 'ARCHITECTURE.md'), 'utf8');
-  const texts = new Map([...src, ...read('scripts'), ['ARCHITECTURE.md', map]]);
+  const texts = new Map([...src, ...programs, ['ARCHITECTURE.md', map]]);
   expect(over(texts, (path, text) => namedFileProblems(path, text, exists))).toEqual([]);
 });
 

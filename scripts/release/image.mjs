@@ -8,9 +8,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { parse, stringify } from 'yaml';
-import { buildImage, run } from '../image/build.mjs';
 import { installedNode } from '../node.mjs';
 import { root } from '../staleness.mjs';
+import { buildImage, run } from './rootfs.mjs';
 
 const FOLDER = join(root, 'cluster', 'docker');
 /** An engine puts its own there: what stands there now is of this machine. */

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, type TestContext, test } from 'vitest';
 import { parse } from 'yaml';
-import { QUERIES, renderDashboards } from '../../scripts/dashboards.mjs';
+import { QUERIES, renderDashboards } from '../../cluster/grafana/generate.mjs';
 import { TABLE as CALLERS } from '../../src/integrations/metrics/instrument.js';
 import { createMetrics } from '../../src/server/metrics/metrics.js';
 import { needs } from '../support/needs.js';
@@ -81,7 +81,7 @@ test('each alarm says its first step and leads to its own section of the runbook
   }
 });
 
-test('cluster/grafana is as `node scripts/dashboards.mjs --write` makes it', () => {
+test('cluster/grafana is as `node cluster/grafana/generate.mjs --write` makes it', () => {
   for (const { path, text } of renderDashboards()) expect(read(path)).toBe(text);
 });
 

@@ -12,7 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { Registry } from 'prom-client';
 import { expect, onTestFinished, test } from 'vitest';
-import { QUERIES } from '../../scripts/dashboards.mjs';
+import { QUERIES } from '../../cluster/grafana/generate.mjs';
 import { type Client, connect, type Discovery, type Registration } from '../../src/client/index.js';
 import { instrument } from '../../src/integrations/metrics/index.js';
 import { TestCluster } from '../support/cluster.js';

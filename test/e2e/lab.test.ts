@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 
-const SCRIPTS = fileURLToPath(new URL('../../scripts/lab/', import.meta.url));
+const SCRIPTS = fileURLToPath(new URL('../bench/lab/', import.meta.url));
 const run = (script: string, ...args: readonly string[]) =>
   promisify(execFile)(process.execPath, [join(SCRIPTS, script), ...args]);
 

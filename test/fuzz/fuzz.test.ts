@@ -1,6 +1,6 @@
 /**
  * Goal: no bytes, whoever wrote them, make a reader do anything but read or refuse. Method: seeded mutations of
- * valid inputs for each target, the same in every run; what once broke one, for ever; `npm run fuzz` goes on,
+ * valid inputs for each target, the same in every run; what once broke one, for ever; `node test/tools/fuzz.mjs` goes on,
  * guided by coverage, for as long as it is given.
  */
 import { describe, expect, it } from 'vitest';

@@ -12,7 +12,7 @@ test.each(EXAMPLES)('%s keeps what its page says', { timeout: 120_000 }, async (
 });
 
 test('a worker that the cluster has given up gets in line again, and works until its client is closed', async () => {
-  const file = new URL('../../scripts/examples/jobs/jobs.mjs', import.meta.url).href;
+  const file = new URL('../../docs/examples/jobs/jobs.mjs', import.meta.url).href;
   const { Jobs } = await import(file);
   await using cluster = await startTestCluster({ members: 1 });
   const client = cluster.connect();
@@ -33,7 +33,7 @@ test('a worker that the cluster has given up gets in line again, and works until
 });
 
 test('a process whose node is gone, as after a long outage, shows its hot keys again', async () => {
-  const file = new URL('../../scripts/examples/hot-keys/hot-keys.mjs', import.meta.url).href;
+  const file = new URL('../../docs/examples/hot-keys/hot-keys.mjs', import.meta.url).href;
   const { HotKeys, top } = await import(file);
   await using cluster = await startTestCluster({ members: 1 });
   const client = cluster.connect();
@@ -52,7 +52,7 @@ test('a process whose node is gone, as after a long outage, shows its hot keys a
 });
 
 test('a key has one shard, by its name, by a range or by a hash, and rules that say otherwise are refused', async () => {
-  const file = new URL('../../scripts/examples/shard-map/rules.mjs', import.meta.url).href;
+  const file = new URL('../../docs/examples/shard-map/rules.mjs', import.meta.url).href;
   const { checked, shardOf, shardsOf } = await import(file);
   const ranges = [
     ['b', 'b to m'],

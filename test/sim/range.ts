@@ -14,7 +14,7 @@ export function testSeeds(seeds: readonly number[], name: string): void {
       const { problems, revision } = await runSeed({ seed, ...RUN });
       entries += revision;
       const shown = problems.slice(0, PROBLEMS_SHOWN).join('\n  ');
-      if (problems.length > 0) broken.push(`npm run sim -- --seed ${seed}\n  ${shown}`);
+      if (problems.length > 0) broken.push(`npm run simulate -- --seed ${seed}\n  ${shown}`);
     }
     expect(broken.join('\n')).toBe('');
     expect(entries).toBeGreaterThanOrEqual(seeds.length * ENTRIES_MIN);

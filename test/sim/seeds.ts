@@ -8,7 +8,7 @@ const HASH_DIGITS = 8;
 
 /** Less than a minute of `npm test`. */
 export const SEEDS = 12;
-/** Of those that are left to the slow tests. `npm run sim` tries thousands. */
+/** Of those that are left to the slow tests. `npm run simulate` tries thousands. */
 export const MORE_SEEDS = 20;
 
 /** What the seeds of this run are counted from. */

@@ -19,7 +19,7 @@ test("clients of ZooKeeper's protocol are served through all faults", async () =
   let runs = 0;
   for (const seed of seedsWithThem()) {
     const { problems, counts } = await runSeed({ seed, ...RUN });
-    expect(problems, `npm run sim -- --seed ${seed}`).toEqual([]);
+    expect(problems, `npm run simulate -- --seed ${seed}`).toEqual([]);
     expect(counts.get('zookeeper answers')).toBeGreaterThan(ANSWERS_MIN);
     if (++runs === SEEDS) return;
   }

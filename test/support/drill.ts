@@ -1,5 +1,5 @@
 /**
- * Drills run short among the tests and at full length under `npm run drill`, which sets a file for their
+ * Drills run short among the tests and at full length under `node test/tools/drill.mjs`, which sets a file for their
  * figures. Figures are reported, not asserted: they say how fast, tests say whether.
  */
 import { appendFileSync } from 'node:fs';
@@ -14,7 +14,7 @@ export function scaled(short: number, full: number): number {
   return isFullLength ? full : short;
 }
 
-/** What `npm test` leaves to `npm run faults`, which has time for every variant of a row. */
+/** What `npm test` leaves to `node test/tools/fault-table.mjs`, which has time for every variant of a row. */
 export function inLongRows<T>(...variants: readonly T[]): readonly T[] {
   return process.env.ROLLCALL_LONG_ROWS === undefined ? [] : variants;
 }

@@ -10,7 +10,7 @@ export async function runExample(
   args: readonly string[],
   codes: readonly number[] = [0],
 ): Promise<string> {
-  const program = fileURLToPath(new URL(`../../scripts/examples/${name}/run.mjs`, import.meta.url));
+  const program = fileURLToPath(new URL(`../../docs/examples/${name}/run.mjs`, import.meta.url));
   const child = spawn(process.execPath, [program, ...args]);
   onTestFinished(() => void child.kill('SIGKILL'));
   let output = '';

@@ -86,7 +86,7 @@ export class Tally {
 }
 
 function again(seed: number): string {
-  return `npm run sim -- --seed ${seed}`;
+  return `npm run simulate -- --seed ${seed}`;
 }
 
 function say(line: string): void {

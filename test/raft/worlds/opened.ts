@@ -1,5 +1,5 @@
 /**
- * Looks into a core whose private fields were opened (`scripts/worlds.mjs` builds it so, by writing `_name` for
+ * Looks into a core whose private fields were opened (`test/tools/model-check.mjs` builds it so, by writing `_name` for
  * `#name` and nothing else): a copy that goes its own way, and a text that names everything it is made of.
  * Because both walk over all fields, no part of the state can be forgotten when the core grows.
  */

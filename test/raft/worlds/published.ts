@@ -1,4 +1,4 @@
-/** The worlds that are searched, and how far: what `npm run worlds` publishes, the small ones in tests as well. */
+/** The worlds that are searched, and how far: what `node test/tools/model-check.mjs` publishes, the small ones in tests as well. */
 import { type Bounds, NO_BUDGET } from './world.js';
 
 const ONE_TERM: Omit<Bounds, 'name'> = {

@@ -8,7 +8,7 @@ import {
   discard,
   openFields,
   programOf,
-} from '../../../scripts/builds.mjs';
+} from '../../tools/builds.mjs';
 import type { Findings } from './search.js';
 
 const builds: string[] = [];

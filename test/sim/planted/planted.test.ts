@@ -1,10 +1,10 @@
-/** The list of planted bugs fits the code as it is: `npm run sim:planted` proves that each is found. */
+/** The list of planted bugs fits the code as it is: `node test/tools/planted-bugs.mjs` proves that each is found. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseSync } from 'rolldown/utils';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { compile } from '../../../scripts/builds.mjs';
 import { WORLDS } from '../../raft/worlds/published.js';
+import { compile } from '../../tools/builds.mjs';
 
 interface Plant {
   readonly name: string;

@@ -8,7 +8,7 @@ import { Server } from '@grpc/grpc-js';
 import Fastify from 'fastify';
 import { connect } from '../../../dist/client/index.js';
 import { serve } from '../../../dist/integrations/servers/index.js';
-import { ECHO } from '../../../scripts/examples/rolling-grpc/echo.mjs';
+import { ECHO } from '../../../docs/examples/rolling-grpc/echo.mjs';
 
 const [endpoints, service, kind] = process.argv.slice(2);
 const roll = connect(endpoints);

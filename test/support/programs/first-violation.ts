@@ -1,6 +1,6 @@
 /**
  * Runs seeds one after the other until one breaks a promise: a line of JSON for each, as soon as it is over. Started
- * by `npm run sim:planted` on builds with a planted bug.
+ * by `node test/tools/planted-bugs.mjs` on builds with a planted bug.
  */
 import { RUN, runSeed } from '../../sim/run.js';
 

@@ -1,6 +1,6 @@
 /**
  * Fuzzes all targets, or one, in turns, guided by coverage, until the time is over. One line a turn; a finding
- * comes with the line for the corpus that repeats it. Started by `npm run fuzz`.
+ * comes with the line for the corpus that repeats it. Started by `node test/tools/fuzz.mjs`.
  */
 
 import { Coverage } from '../../fuzz/coverage.js';

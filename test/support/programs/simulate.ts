@@ -1,6 +1,6 @@
 /**
  * Runs seeds without a test runner, as many as there is time for: a line of progress now and then, each failure at
- * once and with one command to run it again, and what happened in all of them at the end. Started by `npm run sim`.
+ * once and with one command to run it again, and what happened in all of them at the end. Started by `npm run simulate`.
  */
 import { isMainThread, parentPort, Worker } from 'node:worker_threads';
 import { RUN, type RunResult, runSeed } from '../../sim/run.js';

@@ -1,7 +1,7 @@
 /**
  * Members as processes, harmed in every way at once for as long as asked, while clients work and all that they
  * see is written down. The history is judged and dropped every minute or so; the next one goes on from the state
- * at its end. Started by `npm run soak`. Ends with 1 at the first window that breaks a promise, whose data and
+ * at its end. Started by `node test/tools/soak.mjs`. Ends with 1 at the first window that breaks a promise, whose data and
  * history it keeps.
  */
 import { cpSync, mkdtempSync, writeFileSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
  * Searches small worlds of a raft core whose private fields are opened: one line a world, and the shortest way to
- * a violation. Started by `npm run worlds` and by tests, which take the findings as lines of JSON.
+ * a violation. Started by `node test/tools/model-check.mjs` and by tests, which take the findings as lines of JSON.
  */
 import { WORLDS } from '../../raft/worlds/published.js';
 import { type Findings, Search } from '../../raft/worlds/search.js';

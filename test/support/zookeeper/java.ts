@@ -20,7 +20,7 @@ const LIBRARIES = [
 ].map((name) => join(JARS, `${name}.jar`));
 const PROGRAMS = fileURLToPath(new URL('../programs/zookeeper', import.meta.url));
 
-/** A folder of other versions, which come before Debian's: `npm run clients -- --jars FOLDER`. */
+/** A folder of other versions, which come before Debian's: `node test/tools/zookeeper-clients.mjs --jars FOLDER`. */
 const OTHERS = process.env.ROLLCALL_TEST_JARS;
 
 export const classPath = (...folders: string[]): string =>

@@ -1,6 +1,6 @@
 /**
  * The table of docs/zookeeper.md: which client was seen doing what. Tests hold it to what they saw, and
- * `npm run clients` prints it anew.
+ * `node test/tools/zookeeper-clients.mjs` prints it anew.
  */
 import { appendFileSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -9,7 +9,7 @@ import { startEnsemble } from './ensemble.js';
 import { type Steps, takeSteps } from './steps.js';
 
 const DOCUMENT = fileURLToPath(new URL('../../../docs/zookeeper.md', import.meta.url));
-/** Where `npm run clients` gathers results. */
+/** Where `node test/tools/zookeeper-clients.mjs` gathers results. */
 const RESULTS = process.env.ROLLCALL_CLIENT_RESULTS;
 /** Between two worlds, and so in tests of their own. */
 const APART = ['service discovery', 'registering with `register` alone'];

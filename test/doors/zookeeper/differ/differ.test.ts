@@ -1,6 +1,6 @@
 /**
  * Drawn sequences of requests, played at a real ZooKeeper and at Rollcall's door to its clients, must be answered
- * alike. `npm run differ` plays many more.
+ * alike. `node test/tools/zookeeper-diff.mjs` plays many more.
  */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';

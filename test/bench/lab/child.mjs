@@ -1,0 +1,64 @@
+/**
+ * A program of the lab as a process of its own, spoken to by messages. It ends when this process does, and one that
+ * ends before it has answered says why.
+ */
+import { once } from 'node:events';
+import { fileURLToPath } from 'node:url';
+import { end, start } from '../processes.mjs';
+
+export class Child {
+  #process;
+
+  /** `program`: a file of this folder. */
+  constructor(program, args = []) {
+    const path = fileURLToPath(new URL(program, import.meta.url));
+    this.#process = start(process.execPath, [path, ...args], {
+      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+      serialization: 'advanced',
+    });
+    // One that was killed is still told things.
+    this.#process.on('error', () => {});
+    this.program = program;
+  }
+
+  get ended() {
+    return this.#process.ended;
+  }
+
+  get isGone() {
+    return this.#process.exitCode !== null || this.#process.signalCode !== null;
+  }
+
+  tell(message) {
+    if (this.#process.connected) this.#process.send(message, () => {});
+  }
+
+  signal(signal) {
+    this.#process.kill(signal);
+  }
+
+  /** Resolves with the next message of this type. */
+  async hear(type) {
+    const gone = new AbortController();
+    const early = this.ended.then(() => {
+      throw new Error(`${this.program} ended early: ${this.#process.errorText}`);
+    });
+    try {
+      return await Promise.race([this.#next(type, gone.signal), early]);
+    } finally {
+      gone.abort();
+      early.catch(() => undefined);
+    }
+  }
+
+  async end(signal = 'SIGKILL') {
+    await end(this.#process, signal);
+  }
+
+  async #next(type, signal) {
+    for (;;) {
+      const [message] = await once(this.#process, 'message', { signal });
+      if (message.type === type) return message;
+    }
+  }
+}

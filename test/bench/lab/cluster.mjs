@@ -1,0 +1,79 @@
+/** Three members of a real cluster, each a process of its own, that can all be killed and started again. */
+import { join } from 'node:path';
+import { root } from '../../../scripts/staleness.mjs';
+import { end, makeFolder, removeFolder, start, until } from '../processes.mjs';
+import { freePorts } from './ports.mjs';
+
+const MAIN = join(root, 'dist', 'command', 'main.js');
+const NAMES = ['r1', 'r2', 'r3'];
+
+export class Cluster {
+  #members;
+  #folder;
+
+  constructor(members, folder) {
+    this.#members = members;
+    this.#folder = folder;
+  }
+
+  static async start() {
+    const folder = makeFolder();
+    const cluster = new Cluster(await planMembers(folder), folder);
+    await cluster.startAll();
+    return cluster;
+  }
+
+  get endpoints() {
+    return this.#members.map(({ address }) => address);
+  }
+
+  /** Resolves when all of them serve and follow a leader. */
+  async startAll() {
+    for (const member of this.#members) {
+      if (member.child === undefined) member.child = startMember(member);
+    }
+    await Promise.all(this.#members.map(untilReady));
+  }
+
+  async killAll() {
+    await Promise.all(this.#members.map(({ child }) => end(child)));
+    for (const member of this.#members) member.child = undefined;
+  }
+
+  async close() {
+    for (const { child } of this.#members) if (child !== undefined) await end(child);
+    removeFolder(this.#folder);
+  }
+}
+
+async function planMembers(folder) {
+  const ports = await freePorts(NAMES.length * 3);
+  const founders = NAMES.map((name, i) => `${name}=127.0.0.1:${ports[i * 3 + 1]}`).join();
+  return NAMES.map((name, i) => {
+    const [client, peer, http] = ports.slice(i * 3, i * 3 + 3);
+    const flags = {
+      '--name': name,
+      '--data': join(folder, name),
+      '--initial-members': founders,
+      '--client-port': client,
+      '--peer-port': peer,
+      '--http-port': http,
+      '--log-level': 'warn',
+    };
+    const args = Object.entries(flags).flat().map(String);
+    return { name, args, address: `127.0.0.1:${client}`, http, child: undefined };
+  });
+}
+
+function startMember({ args }) {
+  return start(process.execPath, [MAIN, 'serve', ...args, '--exit-with-parent']);
+}
+
+function untilReady({ name, http, child }) {
+  return until(async () => {
+    if (child.exitCode !== null) throw new Error(`${name} ended: ${child.errorText}`);
+    const answer = await fetch(`http://127.0.0.1:${http}/readyz`).catch(() => undefined);
+    await answer?.text();
+    return answer?.ok;
+  }, `${name} is ready`);
+}

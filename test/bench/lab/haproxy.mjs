@@ -1,0 +1,113 @@
+/**
+ * HAProxy in front of the servers, as it is usually set up: round robin, checks, retries on another server. It keeps
+ * its port when it is killed and started again. What it sends where, its statistics say.
+ */
+import { spawnSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { end, makeFolder, removeFolder, start, until } from '../processes.mjs';
+import { nowMs } from './arrivals.mjs';
+import { freePorts } from './ports.mjs';
+
+const POLL_MS = 50;
+/** Columns of `show stat`: the server's name, and requests it was given. */
+const [NAME, GIVEN] = [1, 30];
+
+export const isInstalled = () => spawnSync('haproxy', ['-v']).status === 0;
+
+export class Hop {
+  #folder;
+  #child;
+  #attempts = [];
+  #given = new Map();
+  #timer;
+
+  constructor(folder, port) {
+    this.#folder = folder;
+    this.port = port;
+  }
+
+  static async start(places) {
+    const [folder, [port]] = [makeFolder(), await freePorts(1)];
+    const hop = new Hop(folder, port);
+    writeFileSync(hop.#file('cfg'), configuration({ port, places, socket: hop.#file('sock') }));
+    await hop.begin();
+    return hop;
+  }
+
+  async begin() {
+    this.#given.clear();
+    this.#child = start('haproxy', ['-db', '-f', this.#file('cfg')]);
+    const child = this.#child;
+    await until(async () => {
+      if (child.exitCode !== null) throw new Error(`haproxy ended: ${child.errorText}`);
+      return (await this.#poll()) || undefined;
+    }, 'haproxy serves');
+    this.#timer = setInterval(() => void this.#poll(), POLL_MS);
+  }
+
+  async kill() {
+    clearInterval(this.#timer);
+    await end(this.#child);
+  }
+
+  async close() {
+    await this.kill();
+    removeFolder(this.#folder);
+  }
+
+  /** As a load process tells them. */
+  attemptsSince(startMs) {
+    const attempts = this.#attempts.filter(({ atMs }) => atMs >= startMs);
+    const atMs = Float64Array.from(attempts, ({ atMs }) => atMs - startMs);
+    return { atMs, place: Int8Array.from(attempts, ({ place }) => place) };
+  }
+
+  #file(ending) {
+    return join(this.#folder, `haproxy.${ending}`);
+  }
+
+  /** Whether it answered. */
+  async #poll() {
+    const socket = connect(this.#file('sock'), () => socket.end('show stat\n'));
+    const lines = await text(socket).catch(() => '');
+    for (const line of lines.split('\n')) {
+      const cells = line.split(',');
+      if (/^s\d+$/.test(cells[NAME] ?? '')) this.#count(cells[NAME], Number(cells[GIVEN]));
+    }
+    return lines !== '';
+  }
+
+  #count(name, given) {
+    const before = this.#given.get(name) ?? 0;
+    const attempt = { atMs: nowMs(), place: Number(name.slice(1)) };
+    for (let i = before; i < given; i++) this.#attempts.push(attempt);
+    this.#given.set(name, given);
+  }
+}
+
+function configuration({ port, places, socket }) {
+  const servers = places.map(({ place, port }) => `  server s${place} 127.0.0.1:${port} check`);
+  return `global
+  stats socket ${socket} level user
+defaults
+  mode http
+  timeout connect 500ms
+  timeout client 60s
+  timeout server 500ms
+  timeout http-keep-alive 60s
+  retries 2
+  option redispatch 1
+  retry-on all-retryable-errors
+  default-server inter 1s fall 2 rise 2
+frontend lab
+  bind 127.0.0.1:${port}
+  default_backend lab
+backend lab
+  balance roundrobin
+  option httpchk GET /
+${servers.join('\n')}
+`;
+}

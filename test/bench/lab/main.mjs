@@ -1,0 +1,49 @@
+/**
+ * `node test/bench/lab/main.mjs`: every contender through every scenario, on servers and members that are real processes. Progress
+ * goes to stderr, tables to stdout. Whatever happens, nothing that it started is left running.
+ */
+import { writeFileSync } from 'node:fs';
+import { cpus, loadavg } from 'node:os';
+import { build } from '../../../scripts/build.mjs';
+import { buildIsCurrent } from '../../../scripts/staleness.mjs';
+import { endEverything, endOnSignals } from '../processes.mjs';
+import { parseOptions, USAGE } from './options.mjs';
+
+const say = (text) => process.stderr.write(`${text}\n`);
+const print = (text) => process.stdout.write(`${text}\n`);
+
+async function lab(options) {
+  if (!options['no-build'] && !buildIsCurrent()) await build();
+  const { runScenarios } = await import('./rounds.mjs');
+  const results = await runScenarios(options, { say, print });
+  if (options.json !== undefined) writeFileSync(options.json, toJson(options, results));
+}
+
+function toJson({ rate, seconds, servers }, results) {
+  const about = {
+    date: new Date().toISOString().slice(0, 10),
+    node: process.versions.node,
+    cpu: cpus()[0]?.model.trim() ?? 'unknown',
+    cores: cpus().length,
+    load: Number(loadavg()[0].toFixed(1)),
+    ...{ rate, seconds, servers },
+  };
+  // JSON knows no infinity: what never came is null.
+  return `${JSON.stringify({ about, results }, rounded, 1)}\n`;
+}
+
+const rounded = (_, value) =>
+  typeof value === 'number' && Number.isFinite(value) ? Math.round(value * 1000) / 1000 : value;
+
+endOnSignals();
+try {
+  const options = parseOptions(process.argv.slice(2));
+  if (options.help) print(USAGE);
+  else await lab(options);
+} catch (error) {
+  say(`lab: ${error.message}`);
+  process.exitCode = 1;
+} finally {
+  await endEverything();
+}
+process.exit();

@@ -1,0 +1,66 @@
+/** The command line of the lab: what is let loose on whom, how much, and where the figures go. */
+import { parseArgs } from 'node:util';
+import { NAMES, POLICIES } from './contenders/names.mjs';
+import { SCENARIOS } from './scenarios.mjs';
+
+const names = SCENARIOS.map(({ name }) => name);
+
+export const USAGE = `node test/bench/lab/main.mjs [options]
+
+Real servers, a real cluster and open-loop load; every contender through every scenario.
+
+  --policies A,B,…    default all: ${POLICIES.join(',')}
+                      and beside them: ${NAMES.slice(POLICIES.length).join(',')}
+  --scenarios A,B,…   default all: ${names.join(',')}
+  --rate N            requests a second (2000)
+  --seconds N         how long one run lasts (20); the fault from 30 % to 65 % of it
+  --servers N         at least 3 (10)
+  --json FILE         figures and timelines, for programs and for test/bench/lab/pictures.mjs
+  --no-build          use dist/ as it is
+`;
+
+const text = (value) => ({ type: 'string', default: value });
+const OPTIONS = {
+  policies: text(NAMES.join()),
+  scenarios: text(names.join()),
+  rate: text('2000'),
+  seconds: text('20'),
+  servers: text('10'),
+  json: { type: 'string' },
+  'no-build': { type: 'boolean', default: false },
+  help: { type: 'boolean', short: 'h', default: false },
+};
+/** Below, nothing is left to balance over, or windows too short to judge. */
+const LEAST = { rate: 10, seconds: 4, servers: 3 };
+const SERVERS_MAX = 100;
+
+/** Throws with what is wrong. */
+export function parseOptions(args) {
+  const { values } = parseArgs({ args, options: OPTIONS });
+  const { rate, seconds, servers } = values;
+  const numbers = Object.entries({ rate, seconds, servers }).map(([name, value]) => [
+    name,
+    numberFrom(name, value),
+  ]);
+  const options = { ...values, ...Object.fromEntries(numbers) };
+  if (options.servers > SERVERS_MAX) throw new Error(`--servers: at most ${SERVERS_MAX}`);
+  const scenarios = chosen('scenarios', values.scenarios, names);
+  return {
+    ...options,
+    policies: chosen('policies', values.policies, NAMES),
+    scenarios: SCENARIOS.filter(({ name }) => scenarios.includes(name)),
+  };
+}
+
+function numberFrom(name, value) {
+  const number = Number(value);
+  if (Number.isInteger(number) && number >= LEAST[name]) return number;
+  throw new Error(`--${name} must be a whole number from ${LEAST[name]}`);
+}
+
+function chosen(option, list, all) {
+  const wanted = list.split(',');
+  const unknown = wanted.filter((name) => !all.includes(name));
+  if (unknown.length === 0) return wanted;
+  throw new Error(`--${option}: ${unknown.join()} is none of ${all.join(', ')}`);
+}

@@ -1,0 +1,99 @@
+/**
+ * `node test/bench/lab/pictures.mjs FILE`: pictures from the JSON of the lab: requests and latency of each server over
+ * time while one dies, slows, joins. One file a scenario.
+ */
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { root } from '../../../scripts/staleness.mjs';
+import { chart, timeAxis } from './chart.mjs';
+import { SCENARIOS } from './scenarios.mjs';
+import { picture, text } from './svg.mjs';
+
+const USAGE = `node test/bench/lab/pictures.mjs FILE [options]
+
+FILE is what \`node test/bench/lab/main.mjs --json FILE\` has written.
+
+  --contender NAME    whose pictures (p2c-ewma)
+  --out FOLDER        where to (docs/img/balancing)
+`;
+const OPTIONS = {
+  contender: { type: 'string', default: 'p2c-ewma' },
+  out: { type: 'string', default: join(root, 'docs', 'img', 'balancing') },
+  help: { type: 'boolean', short: 'h', default: false },
+};
+const [WIDTH, HEIGHT] = [760, 430];
+const LOAD = { left: 60, top: 70, width: 680, height: 130 };
+const LATENCY = { ...LOAD, top: 245 };
+/** What is marked as the fault, in a picture. */
+const WORDS = {
+  slow: ['slow', 'well again'],
+  failing: ['fails', 'well again'],
+  hanging: ['hangs', 'well again'],
+  frozen: ['stands still', 'goes on'],
+  killed: ['killed', 'back'],
+  joins: ['starts', 'on the roll'],
+  'joins-slowly': ['starts', 'on the roll'],
+};
+
+function draw(result, seconds) {
+  const { scenario: name, contender } = result;
+  const scenario = SCENARIOS.find((each) => each.name === name);
+  const chosen = scenario.newcomer ? lastPlace(result) : scenario.sick;
+  const terms = { seconds, marks: marksOf(result) };
+  const label = `${contender}: ${scenario.about}`;
+  const key = 'red: that server; grey: the others';
+  return picture({ width: WIDTH, height: HEIGHT, label }, [
+    text({ x: LOAD.left, y: 24, kind: 'title' }, label),
+    text({ x: LOAD.left, y: 42 }, key),
+    ...chart(
+      { ...terms, box: LOAD, title: 'load', unit: 'requests a second' },
+      seriesOf(result, { chosen, value: 'perSecond' }),
+    ),
+    ...chart(
+      { ...terms, box: LATENCY, title: 'median latency', unit: 'ms' },
+      seriesOf(result, { chosen, value: 'latencyMs' }),
+    ),
+    ...timeAxis({ ...LATENCY, top: LATENCY.top + LATENCY.height + 20 }, seconds),
+  ]);
+}
+
+const lastPlace = ({ timeline }) => Math.max(...timeline.servers.map(({ place }) => place));
+
+function seriesOf({ timeline }, { chosen, value }) {
+  return timeline.servers.map((server) => {
+    return { values: server[value], isChosen: server.place === chosen };
+  });
+}
+
+function marksOf({ scenario, marks }) {
+  const [began, ended] = WORDS[scenario];
+  const all = [
+    { second: marks.began / 1000, name: began },
+    { second: marks.ended / 1000, name: ended },
+  ];
+  return all.filter(({ second }) => Number.isFinite(second));
+}
+
+function main({ values, positionals }) {
+  const [file] = positionals;
+  if (values.help || file === undefined) return process.stdout.write(USAGE);
+  const { about, results } = JSON.parse(readFileSync(file, 'utf8'));
+  const own = results.filter(
+    ({ contender, scenario }) => contender === values.contender && scenario in WORDS,
+  );
+  if (own.length === 0) throw new Error(`${file} has no fault that ${values.contender} met`);
+  mkdirSync(values.out, { recursive: true });
+  for (const result of own) {
+    const path = join(values.out, `${result.scenario}.svg`);
+    writeFileSync(path, draw(result, about.seconds));
+    process.stdout.write(`${path}\n`);
+  }
+}
+
+try {
+  main(parseArgs({ options: OPTIONS, allowPositionals: true }));
+} catch (error) {
+  process.stderr.write(`pictures: ${error.message}\n`);
+  process.exitCode = 1;
+}

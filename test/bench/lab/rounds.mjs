@@ -1,0 +1,92 @@
+/** One world, and every run in it: scenario by scenario, so that contenders meet each under the same weather. */
+import { makeFolder, removeFolder } from '../processes.mjs';
+import { Cluster } from './cluster.mjs';
+import { HOP, POLICIES } from './contenders/names.mjs';
+import { Fleet } from './fleet.mjs';
+import { isInstalled } from './haproxy.mjs';
+import { measure } from './measure.mjs';
+import { runOnce } from './run.mjs';
+import { SCENARIOS } from './scenarios.mjs';
+import { describeScenario, LEGEND } from './table.mjs';
+
+/** Before anything is measured. */
+const WARM_UP_SECONDS = 4;
+const ON_THE_ROLL = [...POLICIES, 'dispatcher', 'grpc-rollcall'];
+
+export async function runScenarios(options, { say, print }) {
+  const plan = planOf(options, say);
+  const runs = plan.flatMap(({ contenders }) => contenders).length;
+  say(`${runs} runs of ${options.seconds} s; the cluster and ${options.servers} servers start`);
+  const world = await openWorld(options);
+  const results = [];
+  try {
+    await warmUp(world, plan[0].contenders[0], options);
+    for (const { scenario, contenders } of plan) {
+      const found = await runAll(world, { scenario, contenders, options, say });
+      results.push(...found);
+      print(`${describeScenario(scenario, found)}\n`);
+    }
+    print(LEGEND);
+    return results;
+  } finally {
+    await closeWorld(world);
+  }
+}
+
+/** The servers' processes too are slow until they are compiled. */
+async function warmUp(world, contender, { rate }) {
+  const [scenario] = SCENARIOS;
+  await runOnce(world, { scenario, contender, rate, seconds: WARM_UP_SECONDS });
+}
+
+/** What has no balancer in between cannot lose it, and what knows no roll does not miss it. */
+function planOf({ scenarios, policies }, say) {
+  const isThere = !policies.includes(HOP) || isInstalled();
+  if (!isThere) say('haproxy CANNOT BE RUN AND IS LEFT OUT (Debian: apt-get install haproxy)');
+  const usable = policies.filter((name) => name !== HOP || isThere);
+  const fits =
+    ({ onlyRoll, onlyHop }) =>
+    (name) => {
+      if (onlyRoll) return ON_THE_ROLL.includes(name);
+      return !onlyHop || name === HOP;
+    };
+  const plan = scenarios.map((scenario) => {
+    return { scenario, contenders: usable.filter(fits(scenario)) };
+  });
+  return plan.filter(({ contenders }) => contenders.length > 0);
+}
+
+async function openWorld({ servers }) {
+  const folder = makeFolder();
+  const cluster = await Cluster.start();
+  const fleet = await Fleet.start(servers, cluster.endpoints);
+  return { folder, cluster, fleet };
+}
+
+async function closeWorld({ folder, cluster, fleet }) {
+  await fleet.close();
+  await cluster.close();
+  removeFolder(folder);
+}
+
+async function runAll(world, { scenario, contenders, options, say }) {
+  const { rate, seconds } = options;
+  const results = [];
+  for (const contender of contenders) {
+    const terms = { scenario, contender, rate, seconds };
+    try {
+      const result = measure(await runOnce(world, terms), terms);
+      results.push(result);
+      say(`${scenario.name}, ${contender}: ${inShort(result)}`);
+    } catch (error) {
+      // One that cannot be run keeps no other from it.
+      say(`${scenario.name}, ${contender}: NO RESULT: ${error.message}`);
+      process.exitCode = 1;
+      await world.cluster.startAll();
+    }
+  }
+  return results;
+}
+
+const inShort = ({ failed, requests, p99 }) =>
+  `${failed} of ${requests} failed, p99 ${p99.toFixed(1)} ms`;

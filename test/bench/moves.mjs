@@ -1,0 +1,45 @@
+/**
+ * How many keys move when an instance leaves or joins, beside the least that could: its own share. Mean and most over
+ * every instance that could be the one. `others`: keys that moved between two that stayed. Usage: node test/bench/moves.mjs
+ */
+import { Loads } from '../../dist/client/balancers/loads.js';
+import { createPolicy } from '../../dist/client/balancers/policies.js';
+import { systemRandom } from '../../dist/client/core/random.js';
+
+const SIZES = [3, 5, 10, 50];
+const KEYS = Array.from({ length: 20_000 }, (_, i) => `customer/${i}/orders`);
+const terms = { random: systemRandom, nowMs: () => 0, boundedLoad: Number.POSITIVE_INFINITY };
+
+/** By key, the place of its instance. */
+function ownersOf(name, ids) {
+  const loads = new Loads();
+  const picks = ids.map((id) => ({ instance: { id }, load: loads.loadOf(id), weight: 100 }));
+  const picker = createPolicy(name, terms).picker(picks);
+  return KEYS.map((key) => picker.pick({ key }).instance.id);
+}
+
+function compare(name, size) {
+  const ids = Array.from({ length: size }, (_, i) => `10.0.0.${i + 1}-8080`);
+  const all = ownersOf(name, ids);
+  const moves = ids.map((gone) => {
+    const without = ownersOf(
+      name,
+      ids.filter((id) => id !== gone),
+    );
+    const moved = all.filter((owner, i) => owner !== without[i]);
+    return { moved: moved.length, others: moved.filter((owner) => owner !== gone).length };
+  });
+  const percent = (count) => `${((count * 100) / KEYS.length).toFixed(1)} %`;
+  const counts = moves.map(({ moved }) => moved);
+  return {
+    policy: name,
+    instances: size,
+    '1/n': percent(KEYS.length / size),
+    'moved, mean': percent(counts.reduce((a, b) => a + b, 0) / size),
+    'moved, most': percent(Math.max(...counts)),
+    others: Math.max(...moves.map(({ others }) => others)),
+  };
+}
+
+// Who joins takes what it would leave behind: the two are one figure.
+console.table(['ring-hash', 'rendezvous'].flatMap((name) => SIZES.map((n) => compare(name, n))));

@@ -1,0 +1,101 @@
+/**
+ * What a pick costs, per policy and size of the list, and what one change of the list costs before the next pick, for
+ * the policy alone and for a whole view with health and layers: medians of rounds, in one process, on built code.
+ * Usage: node test/bench/picks.mjs [-- <policy>…]
+ */
+import { Loads } from '../../dist/client/balancers/loads.js';
+import { createPolicy } from '../../dist/client/balancers/policies.js';
+import { systemRandom } from '../../dist/client/core/random.js';
+import { Balancing } from '../../dist/client/discovery/balancing.js';
+import { balancingTerms } from '../../dist/client/discovery/terms.js';
+import { SILENT } from '../../dist/roll/view.js';
+import { POLICY_NAMES } from '../../dist/types/settings.js';
+
+const SIZES = [10, 1_000, 20_000];
+const ROUNDS = 9;
+/** Of one round; long against the clock's resolution. */
+const ROUND_MS = 20;
+/** Requests under way per instance, so that nobody is picked for being idle. */
+const ACTIVE = 2;
+const KEYS = Array.from({ length: 4096 }, (_, i) => ({ key: `customer/${i}/orders` }));
+
+const nowMs = () => performance.now();
+const terms = { random: systemRandom, nowMs, boundedLoad: 125 };
+/** Nothing is due within a round. */
+const time = { nowMs, wallMs: nowMs, after: () => () => {} };
+
+function instanceOf(i) {
+  const stay = { createRevision: i, ordinal: 0, incarnation: i };
+  const id = `10.0.${i >> 8}.${i & 255}-8080`;
+  return { id, weight: 100, state: 'UP', zone: '', tags: {}, ...stay };
+}
+
+function listOf(size, loads) {
+  return Array.from({ length: size }, (_, i) => {
+    const instance = instanceOf(i);
+    const load = loads.loadOf(instance.id);
+    load.active = ACTIVE;
+    load.latency.add(5 + (i % 7), performance.now());
+    return { instance, load, weight: 100 };
+  });
+}
+
+function median(values) {
+  return values.sort((a, b) => a - b)[values.length >> 1];
+}
+
+/** Median of rounds, in ns per call of `run`. The first round warms up and does not count. */
+function measure(run) {
+  const rounds = [];
+  let batch = 1;
+  for (let round = 0; round <= ROUNDS; round++) {
+    const start = performance.now();
+    let calls = 0;
+    while (performance.now() - start < ROUND_MS) {
+      for (let i = 0; i < batch; i++) run(calls + i);
+      calls += batch;
+      batch = Math.min(1024, batch * 2);
+    }
+    if (round > 0) rounds.push(((performance.now() - start) * 1e6) / calls);
+  }
+  return median(rounds);
+}
+
+function pickCost(name, size) {
+  const picker = createPolicy(name, terms).picker(listOf(size, new Loads()));
+  const isKeyed = name === 'ring-hash' || name === 'rendezvous';
+  return measure((call) => picker.pick(isKeyed ? KEYS[call & 4095] : undefined));
+}
+
+/** One instance leaves, and comes back with the next change. */
+function changeCost(name, size) {
+  const policy = createPolicy(name, terms);
+  const full = listOf(size, new Loads());
+  const less = full.toSpliced(size >> 1, 1);
+  policy.picker(full);
+  return measure((call) => policy.picker(call % 2 === 0 ? less : full).pick(KEYS[0])) / 1_000;
+}
+
+function viewChangeCost(balancer, size) {
+  const host = { service: 's', time, random: systemRandom, tell: () => {} };
+  const view = new Balancing(host, balancingTerms({ balancer }, SILENT, ''));
+  const full = Array.from({ length: size }, (_, i) => instanceOf(i));
+  const less = full.toSpliced(size >> 1, 1);
+  const change = (call) => {
+    view.setInstances(call % 2 === 0 ? less : full);
+    view.pick(KEYS[0]);
+  };
+  return measure(change) / 1_000;
+}
+
+const chosen = process.argv.slice(2);
+const names = chosen.length > 0 ? chosen : POLICY_NAMES;
+const columns = (what, cost) =>
+  Object.fromEntries(SIZES.map((size) => [`${what}, ${size}`, Number(cost(size).toPrecision(3))]));
+const rows = names.map((name) => ({
+  policy: name,
+  ...columns('ns/pick', (size) => pickCost(name, size)),
+  ...columns('µs/change', (size) => changeCost(name, size)),
+  ...columns('µs/change of a view', (size) => viewChangeCost(name, size)),
+}));
+console.table(rows);

@@ -1,0 +1,179 @@
+/**
+ * `node test/bench/round.mjs`: what a round costs, that is everything between a write and its answer, in each member: processor
+ * time by stage, turns of the event loop and system calls. Three runs of the same load: undisturbed for the total, under
+ * the profiler for the stages, under strace for the calls (left out where there is none).
+ */
+import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { build } from '../../scripts/build.mjs';
+import { buildIsCurrent } from '../../scripts/staleness.mjs';
+import { end, endEverything, endOnSignals, makeFolder, removeFolder, start } from './processes.mjs';
+import { readProfile, timesByFile } from './profile.mjs';
+
+const SHAPES = ['1x1', '100x1'];
+const SECONDS = 4;
+const TRACED_SECONDS = 1;
+/** The first that fits names the stage. */
+const STAGES = [
+  [/^src|^dist\/(.*\/)?(doors|rpc)\//, 'doors'],
+  [/^dist\/.*\/?(server)\//, 'server'],
+  [/^dist\/.*\/?(raft|tree|codec|types|roll)\//, 'raft, tree, codec'],
+  [/^dist\/.*\/?storage\//, 'storage'],
+  [/^dist\/.*\/?transport\//, 'transport'],
+  [/grpc-js|http2/, 'grpc-js, http2'],
+  [/^node:(net|internal\/(stream|streams|js_stream|net)|_http|stream)/, 'sockets'],
+  [/^node:/, 'Node.js, other'],
+  [/^\(garbage collector\)$/, 'garbage collector'],
+  [/./, 'native, system calls'],
+];
+const CALLS = 'epoll_wait,epoll_pwait,read,write,writev,pwrite64,pwritev,fsync,fdatasync';
+
+if (!buildIsCurrent()) await build();
+const { startSystem } = await import('./systems/index.mjs');
+const { load, warmUp } = await import('./zookeeper.mjs');
+const { settingsFor } = await import('./settings.mjs');
+const { metered } = await import('./usage.mjs');
+
+/** One load on a cluster of its own; `look(system, work)` answers what it saw while `work` ran. */
+async function during(shape, { profile, seconds }, look) {
+  const [connections, depth] = shape.split('x').map(Number);
+  const system = await startSystem('rollcall', { profile });
+  try {
+    const settings = settingsFor({ quick: false, warmUpSeconds: 1.5 });
+    const terms = { system, settings, kind: 'set', connections, depth };
+    await warmUp(terms);
+    const before = await roundsOf(system);
+    const seen = await look(system, () => load({ ...terms, amount: `${seconds}s` }));
+    return { ...seen, rounds: (await roundsOf(system)) - before };
+  } finally {
+    await system.stop();
+  }
+}
+
+/** Writes of the leader's log so far. */
+async function roundsOf(system) {
+  const { http } = await system.leader();
+  const text = await (await fetch(`http://${http}/metrics`)).text();
+  return Number(/^rollcall_log_fsync_seconds_count (\d+)/m.exec(text)[1]);
+}
+
+/** Microseconds of processor time a round in each member, the leader first. */
+async function totals(shape) {
+  const { rounds, costs, perSecond, leader } = await during(
+    shape,
+    { seconds: SECONDS },
+    async (system, work) => ({
+      ...(await metered(() => system.members, work)),
+      leader: (await system.leader()).name,
+    }),
+  );
+  const each = costs.map(({ name, cpuSeconds }) => [name, (cpuSeconds * 1e6) / rounds]);
+  each.sort(([name]) => (name === leader ? -1 : 1));
+  return { perSecond, rounds, us: each.map(([, us]) => us) };
+}
+
+async function stages(shape) {
+  const folder = makeFolder();
+  const profile = { folder, prefix: shape };
+  const { rounds, span, names } = await during(
+    shape,
+    { profile, seconds: SECONDS },
+    async (system, work) => ({
+      ...(await metered(() => system.members, work)),
+      names: await leaderFirst(system),
+    }),
+  );
+  const each = names.map((name) => {
+    const file = join(folder, `${shape}-${name}.cpuprofile`);
+    const byStage = new Map(STAGES.map(([, stage]) => [stage, 0]));
+    for (const [place, us] of timesByFile(readProfile(file), span)) {
+      const [, stage] = STAGES.find(([pattern]) => pattern.test(place));
+      byStage.set(stage, byStage.get(stage) + us / rounds);
+    }
+    return byStage;
+  });
+  removeFolder(folder);
+  return each;
+}
+
+async function leaderFirst(system) {
+  const { name: leader } = await system.leader();
+  const names = system.members.map(({ name }) => name);
+  return [leader, ...names.filter((name) => name !== leader)];
+}
+
+/** System calls a round, by what they were on. */
+async function calls(shape) {
+  const folder = makeFolder();
+  const { rounds, names } = await during(
+    shape,
+    { seconds: TRACED_SECONDS },
+    async (system, work) => {
+      const names = await leaderFirst(system);
+      const tracers = system.members.map(({ pid, name }) => {
+        const flags = ['-f', '-qq', '-yy', '-e', `trace=${CALLS}`, '-o', join(folder, name)];
+        return start('strace', [...flags, '-p', `${pid}`]);
+      });
+      await sleep(500);
+      await work();
+      await Promise.all(tracers.map((tracer) => end(tracer, 'SIGINT')));
+      return { names };
+    },
+  );
+  const each = names.map((name) => countCalls(readFileSync(join(folder, name), 'utf8'), rounds));
+  removeFolder(folder);
+  return each;
+}
+
+function countCalls(text, rounds) {
+  const counts = new Map();
+  for (const [, call, on] of text.matchAll(/^\d+ +(\w+)\((.*)$/gm)) {
+    const what = describeCall(call, on);
+    if (what !== undefined) counts.set(what, (counts.get(what) ?? 0) + 1 / rounds);
+  }
+  return counts;
+}
+
+function describeCall(call, on) {
+  if (call.startsWith('epoll')) return 'turns of the event loop';
+  if (on.includes('.wal>')) return call.includes('sync') ? 'syncs of the log' : 'writes of the log';
+  if (!/^\d+<TCP/.test(on)) return undefined;
+  return call === 'read' ? 'reads from sockets' : 'writes to sockets';
+}
+
+function table(head, columns, digits) {
+  const keys = [...new Set(columns.flatMap((column) => [...column.keys()]))];
+  const rows = keys.map((key) => {
+    const cells = columns.map((column) => (column.get(key) ?? 0).toFixed(digits));
+    return `| ${key} | ${cells.join(' | ')} |`;
+  });
+  return [`| ${head} | leader | follower | follower |`, '| --- | --- | --- | --- |', ...rows].join(
+    '\n',
+  );
+}
+
+async function main() {
+  const hasStrace = spawnSync('strace', ['-V']).status === 0;
+  for (const shape of SHAPES) {
+    const { us, rounds, perSecond } = await totals(shape);
+    const all = us.reduce((sum, each) => sum + each, 0);
+    const [first, ...others] = us.map((each) => each.toFixed(0));
+    process.stdout.write(
+      `\n${shape}: ${perSecond.toFixed(0)} writes a second, ${(rounds / SECONDS).toFixed(0)} rounds a second; ` +
+        `${all.toFixed(0)} µs of processor time a round: leader ${first}, followers ${others.join(', ')}\n\n`,
+    );
+    process.stdout.write(`${table('µs a round, profiled', await stages(shape), 0)}\n`);
+    if (hasStrace) process.stdout.write(`\n${table('a round, traced', await calls(shape), 2)}\n`);
+    else process.stdout.write('\nsystem calls: left out, no strace\n');
+  }
+}
+
+endOnSignals();
+try {
+  await main();
+} finally {
+  await endEverything();
+}
+process.exit();

@@ -1,0 +1,296 @@
+/**
+ * Three of our own members, built from this repository, on loopback. What every system under test
+ * offers: `members`, `leader`, the prepared calls of the unary generators, a writer, and an end.
+ */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { MEMBER_ENVIRONMENT } from '../../../dist/cli/member/process.js';
+import { connect } from '../../../dist/client/index.js';
+import { codec, services } from '../../../dist/rpc/definitions.js';
+import { root } from '../../../scripts/staleness.mjs';
+import { age } from '../aging.mjs';
+import { end, freePorts, removeFolder, start, until } from '../processes.mjs';
+import { VALUE } from '../settings.mjs';
+import { startedOrStopped, startKilledOnce } from './lifetime.mjs';
+
+const MAIN = join(root, 'dist', 'command', 'main.js');
+/** The same before it is bundled: a profile of it names the files of the source. */
+const MAIN_IN_FILES = join(root, 'dist', 'cli', 'main.js');
+const MARKS = new URL('../stage-marks.mjs', import.meta.url).href;
+const NODE = '/bench-unary';
+const SERVICE = 'bench-fanout';
+/** Node looks every ten milliseconds, and counts those in. */
+const LONGEST_LAG = /^rollcall_nodejs_eventloop_lag_max_seconds (\S+)$/m;
+const LAG_RESOLUTION_MS = 10;
+/** On a busy machine, with a million nodes. */
+const ALONE_MS_MAX = 120_000;
+
+/**
+ * `profile`: a folder and a prefix; members then write processor profiles when they end. `marks`: a folder; there they write when
+ * each of their stages ended.
+ */
+export async function startRollcall({ folder, profile, marks, reached }) {
+  const plans = await planMembers(folder, reached);
+  const system = new Rollcall({ folder, plans, profile, marks });
+  return startedOrStopped(system);
+}
+
+async function planMembers(folder, reached) {
+  const ports = await freePorts(12);
+  const outer = await reached([ports[1], ports[5], ports[9]]);
+  const names = ['r1', 'r2', 'r3'];
+  const founders = names.map((name, i) => `${name}=127.0.0.1:${outer[i]}`).join(',');
+  const way = ['--initial-members', founders];
+  return names.map((name, i) => planMember({ folder, name, ports: ports.slice(i * 4), way }));
+}
+
+/** `way`: into the cluster. */
+function planMember({ folder, name, ports: [client, peer, http, zooKeeperPort], way }) {
+  const flags = {
+    '--name': name,
+    '--data': join(folder, name),
+    '--client-port': client,
+    '--peer-port': peer,
+    '--http-port': http,
+    '--zookeeper-port': zooKeeperPort,
+    '--log-level': 'warn',
+  };
+  const switches = ['--zookeeper', '--exit-with-parent'];
+  const args = [...Object.entries(flags).flat().map(String), ...switches];
+  const [address, peerAddress, health] = [client, peer, http].map((port) => `127.0.0.1:${port}`);
+  return { name, args, way, address, peerAddress, http: health, zooKeeperPort };
+}
+
+class Rollcall {
+  name = 'rollcall';
+  unary = {
+    set: unaryCall(services.Tree.Set.path, 'SetRequest', { path: NODE, data: VALUE }),
+    get: unaryCall(services.Tree.Get.path, 'GetRequest', { path: NODE }),
+  };
+  #folder;
+  #profile;
+  #marks;
+  #members;
+  #client;
+
+  constructor({ folder, plans, profile, marks }) {
+    this.#folder = folder;
+    this.#profile = profile;
+    this.#marks = marks;
+    this.#members = plans.map((plan) => ({ ...plan, child: undefined }));
+  }
+
+  get members() {
+    return this.#members.map((member) => ({
+      ...member,
+      pid: member.child?.pid,
+      takeLongestPauseMs: () => takeLongestPauseMs(member),
+    }));
+  }
+
+  get endpoints() {
+    return this.#members.map(({ address }) => address);
+  }
+
+  /** For preparing and asking, never for measuring. */
+  get client() {
+    this.#client ??= connect(this.endpoints);
+    return this.#client;
+  }
+
+  async startAll() {
+    for (const member of this.#members) this.#start(member);
+    await Promise.all(this.#members.map((member) => this.#untilReady(member)));
+  }
+
+  async leader() {
+    return until(async () => {
+      const members = await this.client.members().catch(() => []);
+      const leader = members.find(({ role }) => role === 'leader');
+      return this.members.find(({ name }) => name === leader?.name);
+    }, 'a leader');
+  }
+
+  signal({ name }, signal) {
+    this.#find(name).child.kill(signal);
+  }
+
+  /** Milliseconds from its start until it serves. */
+  async restart({ name }) {
+    const member = this.#find(name);
+    await end(member.child);
+    const startMs = performance.now();
+    this.#start(member);
+    await this.#untilReady(member);
+    return performance.now() - startMs;
+  }
+
+  async restartAll() {
+    await Promise.all(this.#members.map(({ child }) => end(child)));
+    const startMs = performance.now();
+    await this.startAll();
+    return performance.now() - startMs;
+  }
+
+  /** Resolves when it votes. */
+  async add(name) {
+    const ports = await freePorts(4);
+    const member = { ...planMember({ folder: this.#folder, name, ports }), child: undefined };
+    this.#members.push(member);
+    await this.#join(member);
+    await until(() => this.#promoted(member), `${name} votes`);
+  }
+
+  /** Its disk is lost, and another takes its place. */
+  async replace({ name }) {
+    const member = this.#find(name);
+    await end(member.child);
+    rmSync(join(this.#folder, name), { recursive: true });
+    await this.#join(member);
+  }
+
+  async remove({ name }) {
+    const member = this.#find(name);
+    await this.client.admin.changeMember('remove', name);
+    this.#members = this.#members.filter((one) => one !== member);
+    await member.child.ended;
+  }
+
+  async #join(member) {
+    const others = this.#members.filter((one) => one !== member);
+    member.way = ['--join', others.map(({ peerAddress }) => peerAddress).join(',')];
+    await startKilledOnce(member, (one) => this.#start(one));
+    await this.#untilReady(member);
+  }
+
+  /** One that two others wait for votes by itself. */
+  async #promoted({ name }) {
+    const members = await this.client.members();
+    if (members.some((member) => member.name === name && member.voter)) return true;
+    await this.client.admin.changeMember('promote', name).catch(() => {});
+    return false;
+  }
+
+  /** A command of ours, against these members. */
+  async run(...args) {
+    const env = { ...process.env, ROLLCALL_ENDPOINTS: this.endpoints.join() };
+    const child = start(process.execPath, [MAIN, ...args], { env });
+    const { code } = await child.ended;
+    if (code !== 0) throw new Error(`rollcall ${args.join(' ')}: ${child.errorText}`);
+  }
+
+  /** The only member of another cluster; its data are in `folder`, below its name. */
+  async startAlone(name, folder) {
+    const ports = await freePorts(4);
+    const way = ['--initial-members', `${name}=127.0.0.1:${ports[1]}`];
+    const member = { ...planMember({ folder, name, ports, way }), child: undefined };
+    this.#start(member);
+    return { child: member.child, serving: this.#untilReady(member, ALONE_MS_MAX) };
+  }
+
+  async prepareUnary() {
+    await this.client.create(NODE, VALUE);
+  }
+
+  /** How often the node was set: what shows that answers were more than refusals. */
+  async writes() {
+    const { stat } = await this.client.get(NODE);
+    return stat.version;
+  }
+
+  /** A writer of one value at a time, as an application would have it. */
+  async openWriter() {
+    const client = connect(this.endpoints);
+    const { path } = await client.create('/bench-writer-', '', { sequential: true });
+    return { write: () => client.set(path, VALUE), close: () => client.close() };
+  }
+
+  /** As an hour without changes would leave it. */
+  async rest() {
+    for (const member of this.members) await age(member);
+  }
+
+  /** A service with one instance that changes, and subscribers of the service. */
+  async prepareFanout() {
+    const { address } = await this.leader();
+    const client = connect(address, { learnMembers: false });
+    const registration = await client.register(SERVICE, { port: 80 }, { id: 'one' });
+    return {
+      change: (marker) => registration.set({ tags: { marker } }),
+      subscription: {
+        kind: 'subscribe',
+        path: services.Catalog.Subscribe.path,
+        message: codec('SubscribeRequest').encode({ service: SERVICE }),
+      },
+      library: { kind: 'sdk', service: SERVICE },
+      events: {
+        kind: 'events',
+        addresses: this.members.map(({ http }) => http),
+        message: `GET /api/v1/services/${SERVICE}?watch=true HTTP/1.1\r\nhost: localhost\r\n\r\n`,
+      },
+      close: () => client.close(),
+    };
+  }
+
+  async stop() {
+    await this.#client?.close();
+    const isToWrite = this.#profile !== undefined || this.#marks !== undefined;
+    const signal = isToWrite ? 'SIGTERM' : 'SIGKILL';
+    // A hung one wakes to die.
+    for (const { child } of this.#members) child.kill('SIGCONT');
+    await Promise.all(this.#members.map(({ child }) => end(child, signal)));
+    removeFolder(this.#folder);
+  }
+
+  #find(name) {
+    return this.#members.find((member) => member.name === name);
+  }
+
+  #start(member) {
+    const isInFiles = this.#profile !== undefined || this.#marks !== undefined;
+    const main = isInFiles ? MAIN_IN_FILES : MAIN;
+    const flags = ['--inspect-port=0', ...this.#profileFlags(member), ...this.#marksFlags];
+    const args = [...flags, main, 'serve', ...member.args, ...member.way];
+    const env = { ...MEMBER_ENVIRONMENT, ...process.env, STAGE_MARKS: this.#marks };
+    // A group of its own: Ctrl-C at the terminal is ours to pass on.
+    member.child = start(process.execPath, args, { env, detached: true });
+  }
+
+  get #marksFlags() {
+    return this.#marks === undefined ? [] : ['--import', MARKS];
+  }
+
+  #profileFlags({ name }) {
+    if (this.#profile === undefined) return [];
+    const { folder, prefix } = this.#profile;
+    const file = `${prefix}-${name}.cpuprofile`;
+    return ['--cpu-prof', '--cpu-prof-dir', folder, '--cpu-prof-name', file];
+  }
+
+  #untilReady({ name, http, child }, timeoutMs) {
+    return until(
+      async () => {
+        if (child.exitCode !== null || child.signalCode !== null) {
+          throw new Error(`${name} ended: ${child.errorText}`);
+        }
+        const answer = await fetch(`http://${http}/readyz`).catch(() => undefined);
+        await answer?.text();
+        return answer?.ok;
+      },
+      `${name} serves`,
+      timeoutMs,
+    );
+  }
+}
+
+/** For which its event loop was held up since this was asked last; undefined when it does not answer. */
+async function takeLongestPauseMs({ http }) {
+  const signal = AbortSignal.timeout(1_000);
+  const answer = await fetch(`http://${http}/metrics`, { signal }).catch(() => undefined);
+  const seconds = LONGEST_LAG.exec((await answer?.text()) ?? '')?.[1];
+  return seconds && Math.max(0, Number(seconds) * 1000 - LAG_RESOLUTION_MS);
+}
+
+function unaryCall(path, type, message) {
+  return { path, message: codec(type).encode(message) };
+}

@@ -1,0 +1,118 @@
+/**
+ * `node test/bench/told.mjs`: where the time goes between a change of an instance and its subscribers, stage by stage, in the leader
+ * and in the followers. Nothing is warmed up and a change comes every second, as joins come. Medians of all changes.
+ */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
+import { build } from '../../scripts/build.mjs';
+import { buildIsCurrent } from '../../scripts/staleness.mjs';
+import { quantile, startGenerator } from './generators/generator.mjs';
+import { endEverything, endOnSignals, makeFolder, removeFolder } from './processes.mjs';
+import { monotonicMs } from './usage.mjs';
+
+const { values } = parseArgs({
+  options: {
+    subscribers: { type: 'string', default: '30' },
+    changes: { type: 'string', default: '30' },
+    rest: { type: 'string', default: '1000' },
+  },
+});
+const COUNT = Number(values.subscribers);
+const CHANGES = Number(values.changes);
+const SUBSCRIBERS = fileURLToPath(new URL('./generators/subscribers.mjs', import.meta.url));
+
+/** Each by the first mark of its kind after the one before it. */
+const LEADER = [
+  ['the request is read', /^asked$/],
+  ['it is proposed to the others', /^decided$/],
+  ['a majority has it on disk', /appendResponse/],
+  ['the others are told so', /^decided$/],
+  ['it is applied', /^applied$/],
+  ['its subscribers are told', /^told$/],
+];
+const FOLLOWER = [
+  ['the entry is there', /append(,|$)/],
+  ['it is on disk', /^durable$/],
+  ['it is applied', /^applied$/],
+  ['its subscribers are told', /^told$/],
+];
+
+if (!buildIsCurrent()) await build();
+const { startSystem } = await import('./systems/index.mjs');
+
+/** The changes, and the marks of each member. */
+async function watched(folder) {
+  const system = await startSystem('rollcall', { marks: folder });
+  const subscribers = startGenerator(SUBSCRIBERS);
+  const { change, subscription, close } = await system.prepareFanout();
+  const message = Buffer.from(subscription.message).toString('base64');
+  const asked = { addresses: system.endpoints, count: COUNT };
+  await subscribers.ask({ step: 'open', ...asked, subscription: { ...subscription, message } });
+  const changes = [];
+  for (let i = 0; i < CHANGES; i++) {
+    await sleep(Number(values.rest));
+    await subscribers.ask({ step: 'expect', marker: `change-${i}-` });
+    const held = subscribers.ask({ step: 'collect' });
+    const fromMs = monotonicMs();
+    const [{ arrivals }] = await Promise.all([held, change(`change-${i}-`)]);
+    changes.push({ fromMs, arrivals: arrivals.map((at) => at - fromMs).sort((a, b) => a - b) });
+  }
+  const { name: leader } = await system.leader();
+  await Promise.all([subscribers.end(), close()]);
+  const { members } = system;
+  await system.stop();
+  const marksOf = ({ pid }) => JSON.parse(readFileSync(join(folder, `${pid}.json`), 'utf8'));
+  return { changes, members: members.map((one) => [one.name === leader, marksOf(one)]) };
+}
+
+/** Milliseconds from the change to the end of each stage; NaN for one that was not seen. */
+function timesOf(stages, marks, { fromMs }) {
+  let place = marks.findIndex(([at]) => at >= fromMs);
+  return stages.map(([, pattern]) => {
+    while (place >= 0 && place < marks.length && !pattern.test(marks[place][1])) place++;
+    return (marks[place++]?.[0] ?? Number.NaN) - fromMs;
+  });
+}
+
+function medians(stages, members, changes) {
+  const all = members.flatMap((marks) => changes.map((one) => timesOf(stages, marks, one)));
+  return stages.map(([stage], i) => {
+    const times = all.map((each) => each[i]).filter((ms) => ms < Number(values.rest));
+    return `| ${stage} | ${quantile(
+      times.sort((a, b) => a - b),
+      0.5,
+    ).toFixed(2)} |`;
+  });
+}
+
+endOnSignals();
+const folder = makeFolder();
+try {
+  const { changes, members } = await watched(folder);
+  const of = (isLeader) =>
+    members.filter(([leads]) => leads === isLeader).map(([, marks]) => marks);
+  const arrived = (share) =>
+    quantile(
+      changes.map(({ arrivals }) => quantile(arrivals, share)).sort((a, b) => a - b),
+      0.5,
+    );
+  const lines = [
+    '| At the leader | ms after the change was asked for |\n|---|---|',
+    ...medians(LEADER, of(true), changes),
+    '\n| At a follower | ms |\n|---|---|',
+    ...medians(FOLLOWER, of(false), changes),
+    '\n| Of the subscribers | ms |\n|---|---|',
+    ...[
+      ['the first has it', 0],
+      ['half of them have it', 0.5],
+      ['all have it', 1],
+    ].map(([what, share]) => `| ${what} | ${arrived(share).toFixed(2)} |`),
+  ];
+  process.stdout.write(`${lines.join('\n')}\n`);
+} finally {
+  await endEverything();
+  removeFolder(folder);
+}

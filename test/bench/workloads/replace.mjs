@@ -1,0 +1,79 @@
+/**
+ * How long nothing is acknowledged while members come, lose their disks and go: three become five, every disk is replaced
+ * once, and three are left. Ten writers, 1000 writes a second; a figure is the longest pause in one change. Each newcomer is
+ * killed once while it joins. That nothing is lost meanwhile is for `node test/tools/drill.mjs replaced-disks` to say.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { startWrites } from '../writes.mjs';
+
+const WRITERS = 10;
+const PACE_MS = 10;
+const REST_MS = 1_000;
+const NEWCOMERS = ['new1', 'new2'];
+
+const isNew = ({ name }) => NEWCOMERS.includes(name);
+
+/** Each takes the cluster as the one before has left it. */
+const CHANGES = [
+  {
+    label: 'a member joins, 3 to 5',
+    goal: 'median ≤ 100 ms',
+    steps: async (system) => NEWCOMERS.map((name) => () => system.add(name)),
+  },
+  {
+    label: 'a disk is replaced',
+    goal: 'median ≤ 100 ms',
+    steps: async (system) => {
+      const leader = await system.leader();
+      const others = system.members.filter(({ name }) => name !== leader.name);
+      return others.map((member) => () => system.replace(member));
+    },
+  },
+  {
+    label: "the leader's disk is replaced",
+    goal: '≤ 900 ms',
+    steps: async (system) => [async () => system.replace(await system.leader())],
+  },
+  {
+    label: 'a member is removed, 5 to 3',
+    goal: 'median ≤ 100 ms',
+    steps: async (system) => system.members.filter(isNew).map((one) => () => system.remove(one)),
+  },
+];
+
+export const replace = {
+  name: 'replace',
+  systems: ['rollcall', 'etcd'],
+  cases: () =>
+    CHANGES.map(({ label, goal, steps }) => ({
+      label,
+      unit: 'ms',
+      better: 'lower',
+      goal,
+      run: (context) => run({ ...context, label, steps }),
+    })),
+};
+
+async function run({ system, metered, progress, label, steps }) {
+  const writers = await Promise.all(Array.from({ length: WRITERS }, () => system.openWriter()));
+  const load = startWrites(writers, PACE_MS);
+  const gaps = [];
+  try {
+    await sleep(REST_MS);
+    const found = await metered(async () => {
+      for (const step of await steps(system)) {
+        const startMs = performance.now();
+        await step();
+        const tookMs = performance.now() - startMs;
+        await sleep(REST_MS);
+        gaps.push(load.longestGapMs(startMs));
+        progress(
+          `${system.name}, ${label}: ${gaps.at(-1).toFixed(0)} ms, in ${tookMs.toFixed(0)} ms`,
+        );
+      }
+    });
+    return { ...found, values: gaps, details: {} };
+  } finally {
+    await load.stop();
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * Runs drills at full length, those that `npm test` runs short, and prints their figures as a table.
+ * Progress goes to stderr. A drill that finds something wrong makes the exit code 1.
+ */
+import '../../scripts/setup.mjs';
+import { spawnSync } from 'node:child_process';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { cpus, loadavg, tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import { root } from '../../scripts/staleness.mjs';
+
+const FOLDERS = [join('test', 'e2e'), join('test', 'e2e', 'faults')];
+const ENDING = /\.(test|fault)\.ts$/;
+/** Only these measure; the others have no full length. */
+const REPORTS = /\bfigure\(/;
+
+/** By name, its file. */
+function findDrills() {
+  const files = FOLDERS.flatMap((folder) =>
+    readdirSync(join(root, folder)).map((name) => join(folder, name)),
+  ).filter((file) => ENDING.test(file));
+  const drills = files.filter((file) => REPORTS.test(readFileSync(join(root, file), 'utf8')));
+  return new Map(drills.map((file) => [basename(file).replace(ENDING, ''), file]));
+}
+
+function printUsage(drills) {
+  process.stdout.write(
+    `usage: node test/tools/drill.mjs DRILL|all [part of a test's name]\n  ${[...drills.keys()].join('\n  ')}\n` +
+      'ROLLCALL_DRILL_SEED=N repeats the chances of an earlier run.\n',
+  );
+}
+
+/** One after the other, never side by side: they measure. */
+function run([drill, path], part) {
+  const folder = mkdtempSync(join(tmpdir(), 'rollcall-drill-'));
+  const file = join(folder, 'figures');
+  const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs');
+  const filter = part === undefined ? [] : ['--testNamePattern', part];
+  process.stderr.write(`\n${drill}\n`);
+  const { status } = spawnSync(
+    process.execPath,
+    [vitest, 'run', path, '--no-file-parallelism', ...filter],
+    {
+      cwd: root,
+      // All of it is progress; only the table is the result.
+      stdio: ['ignore', 2, 2],
+      env: { ...process.env, ROLLCALL_DRILL_FIGURES: file, ROLLCALL_LONG_ROWS: '1' },
+    },
+  );
+  const text = existsSync(file) ? readFileSync(file, 'utf8') : '';
+  rmSync(folder, { recursive: true });
+  return { drill, isPassed: status === 0, figures: text.split('\n').filter(Boolean).map(parse) };
+}
+
+const parse = (line) => JSON.parse(line);
+
+function printTable(results) {
+  const rows = results.flatMap(({ drill, isPassed, figures }) => [
+    [drill, isPassed ? 'passed' : 'FAILED'],
+    ...figures.map(({ name, value }) => [`  ${name}`, String(value)]),
+  ]);
+  const width = Math.max(...rows.map(([name]) => name.length));
+  for (const [name, value] of rows) process.stdout.write(`${name.padEnd(width)}  ${value}\n`);
+  const load = loadavg()[0].toFixed(1);
+  process.stdout.write(`\n${cpus().length} cores, load average at the end ${load}\n`);
+}
+
+const drills = findDrills();
+const [wanted, part] = process.argv.slice(2);
+const chosen = [...drills].filter(([name]) => wanted === 'all' || name === wanted);
+if (chosen.length === 0) {
+  printUsage(drills);
+  process.exitCode = 2;
+} else {
+  const results = chosen.map((drill) => run(drill, part));
+  printTable(results);
+  process.exitCode = results.every(({ isPassed }) => isPassed) ? 0 : 1;
+}

@@ -1,0 +1,125 @@
+/**
+ * `node test/tools/fault-table.mjs [-- ID ...]`: runs the tests of the fault table's rows, writes what came of them into
+ * docs/faults.md, and prints it with the counts of rows green, later and open. Exit code 1 when a test of a
+ * chosen row failed.
+ */
+import '../../scripts/setup.mjs';
+import { execFileSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { root } from '../../scripts/staleness.mjs';
+import { DOCS, readRows, resultOf, runTests } from './test-tables.mjs';
+
+const TABLE = 'faults.md';
+/** Of the cells behind the code. */
+const [FAULT, RESULT, STATUS] = [0, 4, 5];
+const WIDTH = 64;
+
+const isLater = ({ cells }) => cells[STATUS].startsWith('later');
+
+function choose(rows, codes) {
+  const unknown = codes.filter((code) => !rows.some((row) => row.code === code));
+  if (unknown.length > 0) throw new Error(`no row ${unknown.join(', ')} in docs/${TABLE}`);
+  return rows.filter(
+    (row) => row.files.length > 0 && (codes.length === 0 || codes.includes(row.code)),
+  );
+}
+
+/** Where the tests of a file say which rows they are for, only those of the chosen rows are run. */
+function runOnly(rows, codes) {
+  const files = [...new Set(rows.flatMap((row) => row.files))];
+  const env = { ROLLCALL_LONG_ROWS: '1' };
+  const named = files.filter(isNamedByRows);
+  const others = files.filter((file) => !named.includes(file));
+  const pattern = codes.length === 0 ? '' : `(^|[ ,])(${codes.join('|')})[:, ]`;
+  const results = new Map();
+  // One file at a time: members of real processes share the machine.
+  const run = (some, args) => {
+    if (some.length === 0) return;
+    const found = runTests(some, { env, args: ['--no-file-parallelism', ...args] });
+    for (const [file, tests] of found) results.set(file, tests);
+  };
+  run(named, pattern === '' ? [] : ['--testNamePattern', pattern]);
+  run(others, []);
+  return results;
+}
+
+const isNamedByRows = (file) => /\.fault\.ts$|e2e\/faults\//.test(file);
+
+/** Of a file whose tests say which rows they are for, a row has its own; of any other file, all. */
+const isOf =
+  ({ code }) =>
+  ({ codes }, all) =>
+    all.some((test) => test.codes.length > 0) ? codes.includes(code) : true;
+
+function describe({ passed, failed, skipped }) {
+  const parts = [`${passed} passed`];
+  if (failed > 0) parts.push(`${failed} failed`);
+  if (skipped > 0) parts.push(`${skipped} skipped`);
+  return parts.join(', ');
+}
+
+function statusOf(row, { passed, failed, skipped }) {
+  if (isLater(row)) return row.cells[STATUS];
+  if (failed > 0) return `open: ${failed} failed`;
+  if (passed === 0) return 'open: nothing ran';
+  return skipped > 0 ? 'green, but for what was skipped' : 'green';
+}
+
+/** Only results and status: the rest of a row may have been edited meanwhile. */
+function write(chosen) {
+  const file = join(DOCS, TABLE);
+  const lines = readFileSync(file, 'utf8').split('\n');
+  const byCode = new Map(chosen.map((row) => [row.code, row.cells]));
+  for (const { line, code, cells } of readRows(TABLE)) {
+    const results = byCode.get(code);
+    if (results === undefined) continue;
+    const row = [code, ...cells.slice(0, RESULT), ...results.slice(RESULT)];
+    lines[line] = `| ${row.join(' | ')} |`;
+  }
+  writeFileSync(file, lines.join('\n'));
+}
+
+function git(...args) {
+  return execFileSync('git', args, { cwd: root, encoding: 'utf8' }).trim();
+}
+
+/** As in "2026-05-01 1a2b3c4"; a plus sign: with changes that are in no commit. */
+function stamp() {
+  const isDirty = git('status', '--porcelain', '--', 'src', 'test') !== '';
+  const date = new Date().toISOString().slice(0, 10);
+  return `${date} ${git('rev-parse', '--short', 'HEAD')}${isDirty ? '+' : ''}`;
+}
+
+function print({ code, cells }) {
+  const fault = cells[FAULT].slice(0, WIDTH).padEnd(WIDTH);
+  process.stdout.write(`${code.padEnd(4)} ${fault} ${cells[STATUS]}; ${cells[RESULT]}\n`);
+}
+
+function count(rows) {
+  const of = (word) => rows.filter(({ cells }) => cells[STATUS].startsWith(word)).length;
+  return `${of('green')} green, ${of('later')} later, ${of('open')} open, of ${rows.length} rows`;
+}
+
+function main(codes) {
+  const rows = readRows(TABLE);
+  const chosen = choose(rows, codes);
+  const tests = runOnly(chosen, codes);
+  const now = stamp();
+  for (const row of chosen) {
+    const result = resultOf(row, tests, isOf(row));
+    row.cells[RESULT] = `${now}: ${describe(result)}`;
+    row.cells[STATUS] = statusOf(row, result);
+  }
+  write(chosen);
+  for (const row of chosen) print(row);
+  process.stdout.write(`\n${count(rows)}\n`);
+  return chosen.some(({ cells }) => cells[STATUS].startsWith('open')) ? 1 : 0;
+}
+
+try {
+  process.exitCode = main(process.argv.slice(2));
+} catch (error) {
+  process.stderr.write(`faults: ${error.message}\n`);
+  process.exitCode = 2;
+}

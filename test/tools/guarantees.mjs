@@ -1,0 +1,26 @@
+/**
+ * `node test/tools/guarantees.mjs`: runs every test that docs/guarantees.md names and prints its table, promise by
+ * promise, with what came of them. Exit code 1 when a promise has no test or a test failed.
+ */
+import '../../scripts/setup.mjs';
+import { readRows, resultOf, runTests } from './test-tables.mjs';
+
+const WIDTH = 78;
+
+const isKept = ({ passed, failed }) => passed > 0 && failed === 0;
+
+function lineOf({ code, cells: [promise] }, { passed, failed, skipped }) {
+  const short = promise.length > WIDTH ? `${promise.slice(0, WIDTH - 1)}…` : promise;
+  const extra = skipped > 0 ? `, ${skipped} skipped` : '';
+  const verdict = isKept({ passed, failed }) ? 'kept  ' : 'BROKEN';
+  return `${code.padEnd(4)} ${verdict} ${String(passed).padStart(4)} passed, ${failed} failed${extra.padEnd(12)} ${short}`;
+}
+
+const promises = readRows('guarantees.md');
+const tests = runTests([...new Set(promises.flatMap(({ files }) => files))]);
+const results = promises.map((promise) => resultOf(promise, tests));
+for (const [i, promise] of promises.entries())
+  process.stdout.write(`${lineOf(promise, results[i])}\n`);
+const kept = results.filter(isKept).length;
+process.stdout.write(`\n${kept} of ${promises.length} promises kept, ${tests.size} test files\n`);
+process.exitCode = kept === promises.length ? 0 : 1;

@@ -1,0 +1,152 @@
+/**
+ * Proves that the simulator finds bugs: plants each of a list of small bugs into a copy of the build, one at a
+ * time, and runs seeds from 1 on until a promise breaks; a bug that names a small world of the raft core is
+ * looked for there. Names as arguments plant those alone, `--jobs J` so many
+ * at a time (all cores). Ends with 1 when a bug is not found within its seeds, or when the build without any
+ * breaks a promise in one of the seeds that found one.
+ */
+import { spawn } from 'node:child_process';
+import { readdirSync, readFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { parseArgs } from 'node:util';
+import { root } from '../../scripts/staleness.mjs';
+import { applyPatch, compile, copyBuild, discard, openFields, programOf } from './builds.mjs';
+
+/** A seed that takes longer does not end. */
+const SEED_MS_MAX = 300_000;
+const DIES = 'the process dies';
+const TABLES = join(root, 'test', 'sim', 'planted');
+
+function readPlants(names) {
+  const tables = readdirSync(TABLES).filter((name) => name.endsWith('.json'));
+  const plants = tables.flatMap((name) => JSON.parse(readFileSync(join(TABLES, name), 'utf8')));
+  const unknown = names.filter((name) => !plants.some((plant) => plant.name === name));
+  if (unknown.length > 0) throw new Error(`no such plant: ${unknown.join(', ')}`);
+  return names.length === 0 ? plants : plants.filter(({ name }) => names.includes(name));
+}
+
+/** What the first seed that breaks a promise says; undefined when none does. */
+function firstViolation(build, seeds) {
+  const program = programOf(build, 'first-violation.js');
+  const child = spawn(process.execPath, [program, JSON.stringify(seeds)], {
+    stdio: ['ignore', 'pipe', 'ignore'],
+  });
+  return new Promise((resolve, reject) => {
+    let done = 0;
+    let found;
+    const stuck = () => {
+      found = { seed: seeds[done], problems: ['the seed does not end'] };
+      child.kill('SIGKILL');
+    };
+    let timer = setTimeout(stuck, SEED_MS_MAX);
+    createInterface(child.stdout).on('line', (line) => {
+      const { seed, problems } = JSON.parse(line);
+      if (problems.length > 0) found = { seed, problems };
+      done++;
+      clearTimeout(timer);
+      timer = setTimeout(stuck, SEED_MS_MAX);
+    });
+    child.on('close', (_, signal) => {
+      clearTimeout(timer);
+      if (found === undefined && signal !== null) reject(new Error(`ended by ${signal}`));
+      if (done < seeds.length) found ??= { seed: seeds[done], problems: [DIES] };
+      resolve(found);
+    });
+  });
+}
+
+/** The shortest way to a violation in that small world of the raft core. */
+function searched(build, world) {
+  openFields(build, 'src/raft');
+  const wish = JSON.stringify({ world, json: true });
+  const child = spawn(process.execPath, [programOf(build, 'worlds.js'), wish], {
+    stdio: ['ignore', 'pipe', 'ignore'],
+  });
+  return new Promise((resolve) => {
+    let text = '';
+    child.stdout.on('data', (chunk) => {
+      text += chunk;
+    });
+    child.on('close', () => {
+      const { problems, trace } = JSON.parse(text);
+      resolve(problems.length === 0 ? undefined : { steps: trace.length, problems });
+    });
+  });
+}
+
+async function plant({ worlds, simulator }, bug) {
+  const compiled = bug.world === undefined ? simulator : worlds;
+  const build = copyBuild(compiled, `rollcall-planted-${bug.name}`);
+  try {
+    for (const edit of bug.edits) applyPatch(build, { name: bug.name, ...edit });
+    const seeds = Array.from({ length: bug.seedsMax ?? 0 }, (_, i) => 1 + i);
+    const found = await (bug.world === undefined
+      ? firstViolation(build, seeds)
+      : searched(build, bug.world));
+    report(bug, found);
+    return { bug, found: isMisfit(found) ? undefined : found };
+  } finally {
+    discard(build);
+  }
+}
+
+/** An edit that no longer fits the code around it breaks the run, too. That says nothing of the checkers. */
+function isMisfit(found) {
+  const problem = found?.problems[0] ?? '';
+  return problem === DIES || /\b(Reference|Syntax|Type)Error\b/.test(problem);
+}
+
+function report({ rule, name, bug, seedsMax }, found) {
+  const where = found?.seed === undefined ? `${found?.steps} steps` : `${found.seed}`;
+  const seeds = found === undefined ? `not in ${seedsMax}` : where;
+  const said = found === undefined ? 'NOT FOUND' : (found.problems[0] ?? '').split('\n')[0];
+  const by = isMisfit(found) ? `THE EDIT DOES NOT FIT THE CODE: ${said}` : said;
+  const columns = [rule.padEnd(12), name.padEnd(24), seeds.padStart(10)];
+  process.stdout.write(`${columns.join(' ')}  ${bug}\n${' '.repeat(50)}${by.slice(0, 150)}\n`);
+}
+
+async function inParallel(tasks, jobs) {
+  const results = [];
+  const work = async () => {
+    for (let task = tasks.shift(); task; task = tasks.shift()) results.push(await task());
+  };
+  await Promise.all(Array.from({ length: jobs }, work));
+  return results;
+}
+
+async function main() {
+  const { values, positionals } = parseArgs({
+    options: { jobs: { type: 'string' } },
+    allowPositionals: true,
+  });
+  const bugs = readPlants(positionals);
+  const builds = {
+    worlds: compile('test/raft/worlds/tsconfig.json', 'rollcall-worlds'),
+    simulator: copyBuild(compile('test/sim/tsconfig.json', 'rollcall-sim'), 'rollcall-planted'),
+  };
+  const jobs = Number(values.jobs ?? availableParallelism());
+  const results = await inParallel(
+    bugs.map((bug) => () => plant(builds, bug)),
+    jobs,
+  );
+  const found = results.filter((result) => result.found !== undefined);
+  const needed = found.flatMap((result) => result.found.seed ?? []);
+  const seeds = [...new Set(needed)].sort((a, b) => a - b);
+  const innocent = await firstViolation(builds.simulator, seeds);
+  discard(builds.simulator);
+  process.stdout.write(`${found.length} of ${bugs.length} planted bugs found\n`);
+  if (innocent !== undefined)
+    process.stdout.write(
+      `seed ${innocent.seed} breaks a promise without any: ${innocent.problems[0]}\n`,
+    );
+  return found.length === bugs.length && innocent === undefined ? 0 : 1;
+}
+
+try {
+  process.exitCode = await main();
+} catch (error) {
+  process.stderr.write(`${error.message}\n`);
+  process.exitCode = 2;
+}

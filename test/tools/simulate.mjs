@@ -1,0 +1,69 @@
+/** Runs the simulator: whole clusters in virtual time, each drawn from its seed. */
+import { spawnSync } from 'node:child_process';
+import { availableParallelism } from 'node:os';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { root } from '../../scripts/staleness.mjs';
+
+const SEEDS_MAX = 2 ** 31;
+const USAGE = `npm run simulate -- [options]
+
+Whole clusters in virtual time, each drawn from its seed. Ends with 1 when a seed breaks a promise.
+
+  --minutes N   run seeds for so long
+  --seeds N     run so many (1000)
+  --first S     from this one on (drawn from the clock)
+  --jobs J      so many at a time (all cores)
+  --seed S      this one alone, twice, and compare; with SIM_SHOW=1 in the environment show what its members log
+`;
+
+function readNumber(text, name) {
+  const number = Number(text);
+  if (!Number.isSafeInteger(number) || number < 1)
+    throw new Error(`--${name} wants a number from 1`);
+  return number;
+}
+
+function readWish() {
+  const names = ['seed', 'seeds', 'first', 'minutes', 'jobs'];
+  const options = Object.fromEntries(names.map((name) => [name, { type: 'string' }]));
+  const { values } = parseArgs({ options: { ...options, help: { type: 'boolean', short: 'h' } } });
+  const { help, ...given } = values;
+  if (help) return undefined;
+  const numbers = Object.entries(given).map(([name, text]) => [name, readNumber(text, name)]);
+  const {
+    seed,
+    seeds,
+    first,
+    minutes,
+    jobs = availableParallelism(),
+  } = Object.fromEntries(numbers);
+  if (seed !== undefined && minutes === undefined && seeds === undefined) return { twice: seed };
+  const from = first ?? seed ?? (Math.floor(Date.now() / 1_000) % 1_000_000) * 1_000 + 1;
+  return { first: from, seeds: seeds ?? (minutes ? SEEDS_MAX : 1_000), minutes, jobs };
+}
+
+function run(args) {
+  return spawnSync(process.execPath, args, { cwd: root, stdio: 'inherit' }).status ?? 1;
+}
+
+function main() {
+  const wish = readWish();
+  if (wish === undefined) {
+    process.stdout.write(USAGE);
+    return 0;
+  }
+  const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
+  const built = run([compiler, '-p', join(root, 'test', 'sim', 'tsconfig.json')]);
+  if (built !== 0) return built;
+  const place = join(root, 'node_modules', '.cache', 'rollcall-sim');
+  const program = join(place, 'test', 'support', 'programs', 'simulate.js');
+  return run(['--enable-source-maps', program, JSON.stringify(wish)]);
+}
+
+try {
+  process.exitCode = main();
+} catch (error) {
+  process.stderr.write(`${error.message}\n`);
+  process.exitCode = 2;
+}

@@ -1,0 +1,72 @@
+/**
+ * `node test/tools/soak.mjs`: a cluster of real processes under faults of all kinds at once, judged by the checkers of the
+ * simulator. `--minutes N` (3), `--seed S` (drawn), `--members 3|5` (3). Runs a copy of this build, so that
+ * nothing that is built meanwhile gets into it. Ends with 1 when a promise is broken.
+ */
+import '../../scripts/setup.mjs';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { root } from '../../scripts/staleness.mjs';
+
+const COPIED = ['dist', 'proto', 'package.json'];
+
+function readOptions() {
+  const text = { type: 'string' };
+  const { values } = parseArgs({ options: { minutes: text, seed: text, members: text } });
+  const drawn = String(1 + Math.floor(Math.random() * 1_000_000));
+  const { minutes = '3', seed = drawn, members = '3' } = values;
+  if (!(Number(minutes) > 0)) throw new Error('--minutes wants a number above 0');
+  if (!Number.isSafeInteger(Number(seed))) throw new Error('--seed wants a whole number');
+  if (!['3', '5'].includes(members)) throw new Error('--members wants 3 or 5');
+  return [minutes, seed, members];
+}
+
+function prepare() {
+  const cache = join(root, 'node_modules', '.cache');
+  mkdirSync(cache, { recursive: true });
+  const folder = mkdtempSync(join(cache, 'rollcall-soak-'));
+  for (const name of COPIED) cpSync(join(root, name), join(folder, name), { recursive: true });
+  cpSync(join(root, 'test', 'support', 'programs'), join(folder, 'test', 'support', 'programs'), {
+    recursive: true,
+    filter: (path) => !path.endsWith('.ts'),
+  });
+  return folder;
+}
+
+function compile(folder) {
+  const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
+  const project = join(root, 'test', 'support', 'programs', 'soak.tsconfig.json');
+  const args = [compiler, '-p', project, '--outDir', folder];
+  const { status } = spawnSync(process.execPath, args, { cwd: root, stdio: 'inherit' });
+  if (status !== 0) throw new Error('it does not compile');
+}
+
+async function main() {
+  const options = readOptions();
+  const folder = prepare();
+  const relay = (signal) => program?.kill(signal);
+  let program;
+  process.on('SIGINT', relay).on('SIGTERM', relay);
+  try {
+    compile(folder);
+    const [minutes, seed, members] = options;
+    process.stdout.write(`soak: ${minutes} minutes, ${members} members, seed ${seed}\n`);
+    const file = join(folder, 'test', 'support', 'programs', 'soak.js');
+    const args = ['--enable-source-maps', file, ...options];
+    program = spawn(process.execPath, args, { cwd: root, stdio: 'inherit' });
+    const [code] = await once(program, 'exit');
+    return code ?? 1;
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+try {
+  process.exitCode = await main();
+} catch (error) {
+  process.stderr.write(`soak: ${error.message}\n`);
+  process.exitCode = 2;
+}

@@ -1,0 +1,49 @@
+/**
+ * `node test/tools/zookeeper-clients.mjs`: runs ZooKeeper's clients through what they can do and prints the table client × feature. With
+ * `--zookeeper` against ZooKeeper itself, which proves the programs; with `--jars FOLDER` the Java ones run with the
+ * versions that lie there. Exit code 1 when anything failed.
+ */
+import '../../scripts/setup.mjs';
+import { spawnSync } from 'node:child_process';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { parseArgs } from 'node:util';
+import { root } from '../../scripts/staleness.mjs';
+
+function run(env) {
+  const folder = mkdtempSync(join(tmpdir(), 'rollcall-clients-'));
+  const file = join(folder, 'results');
+  const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs');
+  const { status } = spawnSync(process.execPath, [vitest, 'run', 'test/e2e/zookeeper'], {
+    cwd: root,
+    // All that it says is progress; only the table is the result.
+    stdio: ['ignore', 2, 2],
+    env: { ...process.env, ...env, ROLLCALL_CLIENT_RESULTS: file },
+  });
+  const lines = existsSync(file) ? readFileSync(file, 'utf8').split('\n').filter(Boolean) : [];
+  rmSync(folder, { recursive: true });
+  return { isPassed: status === 0, results: lines.map((line) => JSON.parse(line)) };
+}
+
+function printTable(results) {
+  const clients = [...new Set(results.map(({ client }) => client))];
+  const features = [...new Set(results.map(({ feature }) => feature))];
+  const cell = (client, feature) => {
+    const found = results.find((one) => one.client === client && one.feature === feature);
+    return found === undefined ? '' : found.isOk ? '✓' : 'FAILED';
+  };
+  const rows = features.map((feature) => [feature, ...clients.map((it) => cell(it, feature))]);
+  for (const cells of [['Feature', ...clients], ['', ...clients].map(() => '---'), ...rows])
+    process.stdout.write(`| ${cells.join(' | ')} |\n`);
+}
+
+const { values } = parseArgs({
+  options: { zookeeper: { type: 'boolean' }, jars: { type: 'string' } },
+});
+const { isPassed, results } = run({
+  ...(values.zookeeper ? { ROLLCALL_TEST_AGAINST: 'zookeeper' } : {}),
+  ...(values.jars === undefined ? {} : { ROLLCALL_TEST_JARS: resolve(values.jars) }),
+});
+printTable(results);
+process.exitCode = isPassed ? 0 : 1;

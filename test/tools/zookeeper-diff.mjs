@@ -1,0 +1,79 @@
+/**
+ * `node test/tools/zookeeper-diff.mjs`: plays drawn requests of several clients at a real ZooKeeper and at Rollcall and compares what they
+ * hear. `--requests N` (100000), `--seed S` (drawn), `--zookeeper` compares ZooKeeper with itself, which proves the
+ * comparison. Ends with 1 at the first difference that docs/zookeeper.md does not name, with a short way to it.
+ * ZooKeeper is the 3.9.6 of Maven Central; without Maven it is the one that is installed.
+ */
+import '../../scripts/setup.mjs';
+import { spawnSync } from 'node:child_process';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { root } from '../../scripts/staleness.mjs';
+import { readNumber } from './programs.mjs';
+
+const TEST = 'test/doors/zookeeper/differ/differ.test.ts';
+const POM = join(root, 'test/support/programs/zookeeper/suites/pom.xml');
+
+function readOptions() {
+  const text = { type: 'string' };
+  const options = { requests: text, seed: text, zookeeper: { type: 'boolean' } };
+  const { values } = parseArgs({ options });
+  const drawn = String(1 + Math.floor(Math.random() * 1_000_000));
+  return {
+    requests: readNumber(values.requests ?? '100000', 'requests'),
+    seed: readNumber(values.seed ?? drawn, 'seed'),
+    isProof: values.zookeeper === true,
+  };
+}
+
+/** The folder of its jars; undefined: the installed ones will do. */
+function fetchZooKeeper(folder) {
+  const jars = join(folder, 'jars');
+  const args = ['-q', '-B', '-f', POM, 'dependency:copy-dependencies', `-DoutputDirectory=${jars}`];
+  const { status } = spawnSync('mvn', args, { stdio: ['ignore', 2, 2] });
+  if (status === 0) return jars;
+  process.stderr.write(
+    'differ: Maven could not fetch ZooKeeper 3.9.6; comparing with the installed one\n',
+  );
+  return undefined;
+}
+
+function run({ requests, seed, isProof }, { file, jars }) {
+  const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs');
+  const args = [vitest, 'run', TEST, '--testNamePattern', 'drawn', '--disable-console-intercept'];
+  const env = {
+    ...process.env,
+    ROLLCALL_DRILL_FIGURES: file,
+    ROLLCALL_DRILL_SEED: String(seed),
+    ROLLCALL_DIFFER_REQUESTS: String(requests),
+    ...(jars === undefined ? {} : { ROLLCALL_TEST_JARS: jars }),
+    ...(isProof ? { ROLLCALL_TEST_AGAINST: 'zookeeper' } : {}),
+  };
+  // All of it is progress; only the counts are the result.
+  return spawnSync(process.execPath, args, { cwd: root, stdio: ['ignore', 2, 2], env }).status ?? 1;
+}
+
+function main() {
+  const options = readOptions();
+  process.stdout.write(`seed ${options.seed}\n`);
+  const folder = mkdtempSync(join(tmpdir(), 'rollcall-differ-'));
+  const file = join(folder, 'figures');
+  try {
+    const status = run(options, { file, jars: fetchZooKeeper(folder) });
+    const lines = existsSync(file) ? readFileSync(file, 'utf8').split('\n').filter(Boolean) : [];
+    for (const { name, value } of lines.map((line) => JSON.parse(line)))
+      process.stdout.write(`${String(value).padStart(8)}  ${name}\n`);
+    return status;
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
+}
+
+try {
+  process.exitCode = main();
+} catch (error) {
+  process.stderr.write(`differ: ${error.message}\n`);
+  process.exitCode = 2;
+}

@@ -1,0 +1,30 @@
+/** Scripts use the built code, which no compiler holds them to: what they import must be there, by that name. */
+import { readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { expect, test } from 'vitest';
+import { listFiles } from '../../../scripts/staleness.mjs';
+
+const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
+const IMPORT = /import \{([^}]+)\} from '([^']*\/dist\/[^']+)'/g;
+
+test('scripts import only what the built code exports', async () => {
+  const files: string[] = ['scripts', 'docs/examples', 'test/bench', 'test/tools'].flatMap(
+    listFiles,
+  );
+  const scripts = files.filter((path) => path.endsWith('.mjs'));
+  const imports = scripts.flatMap((script) =>
+    [...readFileSync(join(ROOT, script), 'utf8').matchAll(IMPORT)].map(([, names, path]) => {
+      const wanted = names!.split(',').map((name) => name.trim().split(' ')[0]!);
+      return { script, file: join(ROOT, dirname(script), path!), wanted };
+    }),
+  );
+  expect(imports.length).toBeGreaterThan(10);
+  const problems: string[] = [];
+  for (const { script, file, wanted } of imports) {
+    const exported: object = await import(file).catch(() => ({}));
+    const missing = wanted.filter((name) => name !== '' && !(name in exported));
+    if (missing.length > 0) problems.push(`${script}: ${missing.join(', ')}`);
+  }
+  expect(problems).toEqual([]);
+});
