@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../src/testing/index.js';
 import { until } from '../support/drill.js';
+import { errorWith } from '../support/errors.js';
 import { PATIENCE_MS } from '../support/patience.js';
 import { auth, create, Talk } from './zookeeper/talk.js';
 
@@ -63,7 +64,7 @@ test('a view of a service that its caller may not see yet says so, and fills onc
   await ann.register('db', AT, { id: 'a' });
   await using db = cluster.connect({ token: server, timeoutMs: PATIENCE_MS }).discover('db');
   await expect(db.ready()).rejects.toMatchObject({ code: 'DENIED' });
-  expect(() => db.pick()).toThrow('lacks "read db"');
+  expect(() => db.pick()).toThrow(errorWith('NO_INSTANCE', 'DENIED', 'read db'));
   await ann.admin.access.setRole('web', ['register web', 'read db']);
   await expect
     .poll(() => db.instances.map(({ id }) => id), { timeout: PATIENCE_MS })

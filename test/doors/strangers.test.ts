@@ -10,6 +10,7 @@ import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { openHttpDoor } from '../../src/doors/http/server.js';
 import { services } from '../../src/rpc/definitions.js';
 import { HTTP_CONNECTIONS_MAX } from '../../src/types/limits.js';
+import { mentioning } from '../support/errors.js';
 import { callOn, eventually, Harness, SILENT } from './grpc/harness.js';
 
 const bearing = (token: string) => ({ authorization: `Bearer ${token}` });
@@ -179,7 +180,7 @@ describe('the port for metrics and health', () => {
       401,
       'Bearer realm="rollcall_metrics"',
     ]);
-    expect(await refused.text()).toMatch(/lacks "read \*".*show a token/s);
+    expect(await refused.text()).toEqual(mentioning('read *', 'authorization: Bearer'));
     expect((await ask('/absent')).status).toBe(401);
     expect((await ask('/metrics', bearing('rct_web.nonsense'))).status).toBe(401);
     await setRule({ kind: 'holder', name: 'ip:127.0.0.1', roles: ['caller'] });

@@ -2,6 +2,8 @@
  * Goal: one port for clients with TLS and without, until plain text is closed; who a certificate names is known to access
  * lists, and whoever is not believed hears why. Method: a real member, its doors opened again with certificates.
  */
+
+import { X509Certificate } from 'node:crypto';
 import { connect as connectPlain } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { Client, credentials, status } from '@grpc/grpc-js';
@@ -16,6 +18,8 @@ import type { DoorOpener } from '../../src/server/door.js';
 import type { TlsMode } from '../../src/trust/acceptor.js';
 import { PERMISSIONS_ALL } from '../../src/types/node.js';
 import { mint, mintAuthority, mintClientOf, type Pair } from '../support/credentials.js';
+import { errorWith } from '../support/errors.js';
+import { redact } from '../support/redact.js';
 import { TestSource } from '../transport/support.js';
 import { callOn, Harness } from './grpc/harness.js';
 import { create, get, Talk } from './zookeeper/talk.js';
@@ -23,8 +27,8 @@ import { create, get, Talk } from './zookeeper/talk.js';
 let member: Harness;
 let ca: Pair;
 let own: Pair;
-const logged: string[] = [];
-const note = (fields: object): void => void logged.push(JSON.stringify(fields));
+const logged: { readonly event?: string; readonly problem?: string }[] = [];
+const note = (fields: object): void => void logged.push(fields);
 const logger = { debug() {}, info() {}, warn: note, error: note };
 
 beforeAll(async () => {
@@ -51,6 +55,12 @@ function client(endpoint: string, tls: TlsOptions | false) {
   return made;
 }
 
+const validTo = ({ cert }: Pair): string => new X509Certificate(cert).validTo;
+
+/** The reason in the first `client.refused` log entry. */
+const loggedRefusal = (): string =>
+  logged.find(({ event }) => event === 'client.refused')!.problem!;
+
 const shown = ({ cert, key }: Pair): TlsOptions => ({ ca: ca.cert, certificate: cert, key });
 
 describe('the port for clients', () => {
@@ -64,8 +74,12 @@ describe('the port for clients', () => {
     const { address } = await open(openGrpcDoor, 'require');
     expect(await client(address, { ca: ca.cert }).get('/')).toBeDefined();
     const plain = client(address, false);
-    await expect(plain.get('/')).rejects.toThrow(/UNAUTHENTICATED: this member speaks TLS only/);
-    await expect(plain.status()).rejects.toThrow(/UNAUTHENTICATED: this member speaks TLS only/);
+    await expect(plain.get('/')).rejects.toThrow(
+      errorWith('UNAUTHENTICATED', 'TLS', 'ROLLCALL_CA'),
+    );
+    await expect(plain.status()).rejects.toThrow(
+      errorWith('UNAUTHENTICATED', 'TLS', 'ROLLCALL_CA'),
+    );
   });
 
   test('knows by their certificates whom access lists name', async () => {
@@ -100,22 +114,20 @@ describe('the port for clients', () => {
     await expect(ask()).rejects.toMatchObject({ code: status.PERMISSION_DENIED });
   });
 
-  test.each<[string, () => Promise<Pair>, RegExp]>([
-    ['ended', () => mintClientOf(ca, 'web', { days: -0.01 }), /this client ended on .*: renew it/],
-    [
-      'is of another CA',
-      async () => mintClientOf(await mintAuthority('demo', 1), 'web'),
-      /a CA that this member does not trust/,
-    ],
-  ])('tells a client why, when its certificate %s', async (_, minted, why) => {
+  test.each<[string, () => Promise<Pair>]>([
+    ['ended', () => mintClientOf(ca, 'web', { days: -0.01 })],
+    ['is of another CA', async () => mintClientOf(await mintAuthority('demo', 1), 'web')],
+  ])('tells a client why, when its certificate %s', async (_, minted) => {
     const { address } = await open(openGrpcDoor, 'accept');
-    const refused = client(address, shown(await minted()));
+    const pair = await minted();
+    logged.length = 0;
+    const refused = client(address, shown(pair));
     for (const ask of [() => refused.get('/'), () => refused.status()]) {
       const call = ask();
       await expect(call).rejects.toMatchObject({ code: 'UNAUTHENTICATED', outcome: 'not-applied' });
-      await expect(call).rejects.toThrow(why);
+      await expect(call).rejects.toThrow(loggedRefusal());
     }
-    expect(logged.some((line) => why.test(line))).toBe(true);
+    expect(redact(loggedRefusal(), { validTo: validTo(pair) })).toMatchSnapshot();
   });
 
   test('gives no name of this cluster to a client of another one', async () => {
@@ -187,9 +199,7 @@ describe('the port for metrics and health', () => {
       expect(await ask(address, path, false)).toMatch(/^HTTP\/1\.1 200 /);
       expect(await ask(address, path, true)).toMatch(/^HTTP\/1\.1 200 /);
     }
-    expect(await ask(address, '/metrics', false)).toMatch(
-      /^HTTP\/1\.1 403 .*this member speaks TLS only/s,
-    );
+    expect(await ask(address, '/metrics', false)).toMatch(/^HTTP\/1\.1 403 .*ROLLCALL_CA/s);
     expect(await ask(address, '/metrics', true)).toMatch(/^HTTP\/1\.1 200 .*rollcall_/s);
   });
 
@@ -224,10 +234,11 @@ describe("the port for ZooKeeper's clients", () => {
 
   test('closes a connection whose certificate is not believed, and says why in the log', async () => {
     const { address } = await open(openZooKeeperDoor, 'accept');
-    const { cert, key } = await mintClientOf(ca, 'late', { days: -0.01 });
+    const expired = await mintClientOf(ca, 'late', { days: -0.01 });
+    const { cert, key } = expired;
     logged.length = 0;
     const talk = new Talk(await encrypted(address, { cert, key }));
     await expect(talk.greet({})).rejects.toThrow(/ended/);
-    expect(logged.join()).toMatch(/ended on/);
+    expect(loggedRefusal()).toContain(validTo(expired));
   });
 });

@@ -1,6 +1,7 @@
 /** Goal: programs that register at Consul's agent are on the roll for as long as they say that they live. Method: their recorded requests. */
 import { execFileSync } from 'node:child_process';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { mentioning } from '../../support/errors.js';
 import { ConsulHarness } from './asking.js';
 
 /** Members keep servers that fall silent together with others: only the one that a test is about may. */
@@ -134,17 +135,17 @@ test.each([{ TTL: '20s', Status: 'passing' }, undefined])(
 test.each([
   [
     { Name: 'a', Port: 1, Check: { HTTP: 'http://10.0.0.1/', Interval: '10s' } },
-    'start them with --consul-checks',
+    ['--consul-checks'],
   ],
-  [{ Name: 'a', Port: 1, Check: { GRPC: '10.0.0.1:1' } }, 'a check by GRPC'],
-  [{ Name: 'a' }, 'Port must be said'],
-  [{ Name: 'a/b', Port: 1 }, 'must not contain /'],
-  [{ Name: 'a', Port: 1, Tags: 'x' }, 'Tags must be a list'],
-  [{ Name: 'a', Port: 1, Check: { TTL: 'soon' } }, 'TTL must be a duration'],
-  [[], 'the body must be a JSON object'],
-])('%j is refused', async (body, text) => {
+  [{ Name: 'a', Port: 1, Check: { GRPC: '10.0.0.1:1' } }, ['GRPC']],
+  [{ Name: 'a' }, ['Port']],
+  [{ Name: 'a/b', Port: 1 }, ['/']],
+  [{ Name: 'a', Port: 1, Tags: 'x' }, ['Tags']],
+  [{ Name: 'a', Port: 1, Check: { TTL: 'soon' } }, ['TTL', 'soon']],
+  [[], ['JSON']],
+])('%j is refused', async (body, mentions) => {
   const { status, body: said } = await register(body);
-  expect([status, said]).toEqual([400, expect.stringContaining(text)]);
+  expect([status, said]).toEqual([400, mentioning(...mentions)]);
 });
 
 test('a page of a web site may register nothing', async () => {

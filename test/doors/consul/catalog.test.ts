@@ -4,6 +4,7 @@ import { get } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
+import { mentioning } from '../../support/errors.js';
 import { ConsulHarness, type Said } from './asking.js';
 
 let consul: ConsulHarness;
@@ -112,20 +113,17 @@ test('passing, tags and capitals mean what they mean in Consul', async () => {
 });
 
 test.each([
-  ['/v1/health/service/web?wait=4', 400, 'Invalid wait time "4"'],
-  ['/v1/health/service/web?filter=Service.Port==1', 400, '"filter" is not known'],
-  ['/v1/health/service/web?dc=dc2', 500, 'No path to datacenter'],
-  ['/v1/health/service/web?token=rct_none.x', 403, 'incomplete or mistyped'],
-  [
-    '/v1/kv/config/app,dev/?recurse',
-    501,
-    "use ZooKeeper's protocol (--zookeeper), the SDK, or /api",
-  ],
-  ['/v1/session/list', 501, 'neither its keys nor its sessions'],
-  ['/v1/query', 501, 'this door has no GET /v1/query'],
-])('%s is refused with %i', async (path, status, why) => {
+  ['/v1/health/service/web?wait=4', 400, ['Invalid wait time', '4']],
+  ['/v1/health/service/web?filter=Service.Port==1', 400, ['filter']],
+  ['/v1/health/service/web?dc=dc2', 500, ['No path to datacenter']],
+  ['/v1/health/service/web?token=rct_none.x', 403, []],
+  ['/v1/kv/config/app,dev/?recurse', 501, ['--zookeeper', '/api']],
+  ['/v1/session/list', 501, ['--zookeeper', '/api']],
+  ['/v1/query', 501, ['GET /v1/query']],
+])('%s is refused with %i', async (path, status, mentions) => {
   const said = await consul.ask(path);
-  expect([said.status, said.body]).toEqual([status, expect.stringContaining(why)]);
+  expect([said.status, said.body]).toEqual([status, mentioning(...mentions)]);
+  expect(said.body).toMatchSnapshot();
 });
 
 test('what is asked of the agent itself', async () => {

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { OWN_TAG } from '../../../src/doors/consul/own.js';
 import { Reach } from '../../../src/doors/consul/reach.js';
+import { mentioning } from '../../support/errors.js';
 import { ConsulHarness } from './asking.js';
 
 const PATIENCE_MS = 10_000;
@@ -118,17 +119,17 @@ test('nothing that is written into a tag keeps a member from looking after other
 });
 
 test.each([
-  [{ HTTP: 'http://10.0.0.1/' }, 'members may not go to 10.0.0.1'],
-  [{ HTTP: 'http://[::ffff:169.254.169.254]/latest' }, 'members may not go to'],
-  [{ HTTP: 'http://2130706434/' }, 'members may not go to 127.0.0.2'],
-  [{ HTTP: 'file:///etc/passwd' }, 'HTTP must begin with'],
-  [{ TCP: '127.0.0.1' }, 'TCP must be HOST:PORT'],
-  [{ HTTP: 'http://127.0.0.1/', Method: 'DELETE' }, 'by a plain GET'],
-  [{ HTTP: 'http://127.0.0.1/', Header: { a: ['b'] } }, 'by a plain GET'],
-  [{ HTTP: 'http://127.0.0.1/', Interval: 'soon' }, 'Interval must be a duration'],
-])('%j is refused', async (check, text) => {
+  [{ HTTP: 'http://10.0.0.1/' }, ['10.0.0.1', '--consul-checks']],
+  [{ HTTP: 'http://[::ffff:169.254.169.254]/latest' }, ['::ffff:a9fe:a9fe', '--consul-checks']],
+  [{ HTTP: 'http://2130706434/' }, ['127.0.0.2', '--consul-checks']],
+  [{ HTTP: 'file:///etc/passwd' }, ['http://', 'file:///etc/passwd']],
+  [{ TCP: '127.0.0.1' }, ['TCP', '127.0.0.1']],
+  [{ HTTP: 'http://127.0.0.1/', Method: 'DELETE' }, ['GET', 'Method']],
+  [{ HTTP: 'http://127.0.0.1/', Header: { a: ['b'] } }, ['GET', 'Header']],
+  [{ HTTP: 'http://127.0.0.1/', Interval: 'soon' }, ['Interval', 'soon']],
+])('%j is refused', async (check, mentions) => {
   const said = await register({ Name: 'refused', Port: 1, Check: { Interval: '10s', ...check } });
-  expect([said.status, said.body]).toEqual([400, expect.stringContaining(text)]);
+  expect([said.status, said.body]).toEqual([400, mentioning(...mentions)]);
 });
 
 test('members look at the default namespace alone, and say so to whoever names another, or belongs to it', async () => {
@@ -145,10 +146,8 @@ test('members look at the default namespace alone, and say so to whoever names a
     const headers = { 'x-consul-token': shown };
     const path = `/v1/agent/service/register${query}`;
     const said = await consul.ask(path, { method: 'PUT', body, headers });
-    expect([said.status, said.body]).toEqual([
-      400,
-      expect.stringContaining('default namespace only'),
-    ]);
+    expect(said.status).toBe(400);
+    expect(said.body).toMatchSnapshot();
   }
 });
 

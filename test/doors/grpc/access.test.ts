@@ -5,6 +5,8 @@ import { status } from '@grpc/grpc-js';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { tokenText } from '../../../src/codec/token.js';
 import { services } from '../../../src/rpc/definitions.js';
+import { mentioning } from '../../support/errors.js';
+import { redact } from '../../support/redact.js';
 import { eventually, Harness } from './harness.js';
 
 const SECRET = 's'.repeat(43);
@@ -40,7 +42,7 @@ test('whoever shows a token may do what its roles allow, at once', async () => {
     harness.call(services.Tree.Get, { path: '/config' }, bearing(CALLER)),
   ).rejects.toMatchObject({
     code: status.PERMISSION_DENIED,
-    details: expect.stringContaining('token:shop lacks "read /config"'),
+    details: mentioning('token:shop', 'read /config'),
   });
   await harness.call(services.Tree.Get, { path: '/config' }, bearing(ADMIN));
 });
@@ -62,15 +64,15 @@ test('a stranger learns nothing: not the members, and not whether a node is ther
 });
 
 test.each([
-  ['that was never made', tokenText('nobody', SECRET), 'not known here'],
-  ['with another secret', tokenText('root', 't'.repeat(43)), 'not known here'],
-  ['that has ended', tokenText('old', SECRET), 'token old ended'],
-  ['of another kind', 'eyJhbGciOi', 'neither a token of Rollcall'],
-])('a token %s is refused, and why', async (_, token, why) => {
-  await expect(harness.call(services.Cluster.Status, {}, bearing(token))).rejects.toMatchObject({
-    code: status.UNAUTHENTICATED,
-    details: expect.stringContaining(why),
-  });
+  ['that was never made', tokenText('nobody', SECRET)],
+  ['with another secret', tokenText('root', 't'.repeat(43))],
+  ['that has ended', tokenText('old', SECRET)],
+  ['of another kind', 'eyJhbGciOi'],
+])('a token %s is refused, and why', async (_, token) => {
+  const call = harness.call(services.Cluster.Status, {}, bearing(token));
+  const failure = await call.catch((error) => error);
+  expect(failure.code).toBe(status.UNAUTHENTICATED);
+  expect(redact(failure.details)).toMatchSnapshot();
 });
 
 test('whoever may read the data directory is admin, on that machine, until the member starts again', async () => {

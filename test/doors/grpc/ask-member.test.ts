@@ -5,6 +5,7 @@ import type { Client } from '../../../src/client/index.js';
 import type { AskMemberResponse } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { errorWith } from '../../support/errors.js';
 
 let cluster: TestCluster;
 let client: Client;
@@ -25,10 +26,9 @@ test('the member that is named answers, whichever is asked', async () => {
 });
 
 test('what the other one answers is its own: refusals too, and what it does not know', async () => {
-  await expect(client.status({ member: 'r9' })).rejects.toMatchObject({
-    code: 'INVALID_ARGUMENT',
-    message: expect.stringContaining('no member is called r9'),
-  });
+  await expect(client.status({ member: 'r9' })).rejects.toThrow(
+    errorWith('INVALID_ARGUMENT', 'r9'),
+  );
   // Members in memory examine no machine.
   await expect(client.admin.diagnosis.examine({ member: 'r2' })).rejects.toMatchObject({
     code: 'UNIMPLEMENTED',
@@ -53,10 +53,10 @@ test('one that stands still is told of in time, and the member that was asked go
 }, 20_000);
 
 test.each([
-  ['ChangeMember', Buffer.alloc(0), /^members answer these for themselves: Status, /],
-  ['constructor', Buffer.alloc(0), /^members answer these for themselves: Status, /],
-  ['Callers', Buffer.from('nonsense'), /^malformed request of Callers/],
-])('%s with %j is refused, and nothing is done', async (method, request, why) => {
+  ['ChangeMember', Buffer.alloc(0), ['Status', 'Callers']],
+  ['constructor', Buffer.alloc(0), ['Status', 'Callers']],
+  ['Callers', Buffer.from('nonsense'), ['Callers']],
+])('%s with %j is refused, and nothing is done', async (method, request, mentions) => {
   const raw = new GrpcClient(cluster.members[0]!.endpoint, credentials.createInsecure());
   const { path, requestSerialize, responseDeserialize } = services.Cluster.AskMember;
   const answer = await new Promise<AskMemberResponse>((resolve, reject) =>
@@ -66,8 +66,7 @@ test.each([
       (error, response) => (response ? resolve(response) : reject(error)),
     ),
   ).finally(() => raw.close());
-  expect(answer.problem).toMatchObject({
-    code: 'INVALID_ARGUMENT',
-    message: expect.stringMatching(why),
-  });
+  expect(answer.problem).toEqual(errorWith('INVALID_ARGUMENT', ...mentions));
+  // Only the error for an unsupported method lists the supported ones.
+  expect(answer.problem!.message.includes('Status')).toBe(mentions.includes('Status'));
 });

@@ -6,6 +6,7 @@ import { EventEmitter } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { openBackup, surveyBackup, writeBackup } from '../../../src/backup/read.js';
 import { fetchBackup } from '../../../src/cli/backup/save.js';
@@ -43,11 +44,11 @@ test('every member gives all that was acknowledged', async () => {
 });
 
 /** A caller who takes nothing. */
-function idleCall(): Parameters<typeof backup>[1] & { readonly ends: string[] } {
-  const ends: string[] = [];
+function idleCall(): Parameters<typeof backup>[1] & { readonly ends: status[] } {
+  const ends: status[] = [];
   const call = Object.assign(new EventEmitter(), { isOver: false, request: {}, ends });
-  call.on('error', ({ details }) => {
-    ends.push(details);
+  call.on('error', ({ code }) => {
+    ends.push(code);
     call.isOver = true;
   });
   const peer = { proven: [], header: () => undefined, getPeer: () => '127.0.0.1:1' };
@@ -81,7 +82,7 @@ test('who takes nothing for a minute is not waited for, and only so many are ser
   for (const alarm of alarms) alarm();
   await expect.poll(() => backups.underWay).toBe(0);
   expect(left).toBe(calls.length);
-  for (const { ends } of calls) expect(ends[0]).toBe('the caller read nothing for too long');
+  for (const { ends } of calls) expect(ends[0]).toBe(status.DEADLINE_EXCEEDED);
 });
 
 test('without a quorum there is none, since nobody knows what was acknowledged', async () => {

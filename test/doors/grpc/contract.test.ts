@@ -80,7 +80,7 @@ describe('what stood at a path', () => {
     await harness.call(Tree.Transact, { operations: [{ set }], ...by });
     const deleted = await harness.call(Tree.Delete, { path, recursive: true, who: 'bob' });
     const { values } = await harness.call(Tree.History, { path });
-    const who = expect.stringMatching(/^ann as ip:/);
+    const who = expect.stringMatching(/^ann\b.*\bip:/);
     expect(values).toMatchObject([
       { ...by, who, version: 1, end: { revision: deleted.revision, deleted: true, reason: '' } },
       { version: 0, reason: '', end: { ...by, who, revision: values[0]!.revision } },

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { EventEmitter } from 'node:events';
+import { status } from '@grpc/grpc-js';
 import { expect, test, vi } from 'vitest';
 import { tokenText } from '../../../src/codec/token.js';
 import type { GrpcContext } from '../../../src/doors/grpc/context.js';
@@ -33,7 +34,7 @@ test('a stream whose token is good for a year lasts that long, and not as long a
     prove: () => {},
     known: () => true,
   });
-  call.on('error', (status) => ends.push([nowMs / DAY_MS, status.details]));
+  call.on('error', ({ code }) => ends.push([nowMs / DAY_MS, code]));
   named(() => undefined, parts as unknown as GrpcContext)(call as never);
   for (let looks = 0; alarm !== undefined && looks < 100; looks++) {
     const { ms, ring } = alarm;
@@ -41,7 +42,7 @@ test('a stream whose token is good for a year lasts that long, and not as long a
     nowMs += ms;
     ring();
   }
-  expect(ends).toEqual([[365, 'the token of this stream has ended']]);
+  expect(ends).toEqual([[365, status.UNAUTHENTICATED]]);
 });
 
 test('the token of a stream is looked at again only when a rule has changed: there may be very many', () => {

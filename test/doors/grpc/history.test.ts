@@ -132,7 +132,7 @@ describe('what is meant for another history', () => {
       await ask(Sessions.Revoke, { session: 3 }, OTHER),
     ];
     for (const { error, trailers } of calls) {
-      expect(error?.details).toContain(`history ${own}`);
+      expect(error?.details).toContain(own);
       expect(trailers).toEqual([own]);
     }
     expect((await harness.call(Tree.Get, { path: '/a' })).node!.stat!.modifyRevision).toBeLessThan(

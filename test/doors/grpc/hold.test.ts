@@ -1,8 +1,8 @@
 /** How many sessions a held registration leaves behind when its cluster, or its id, is not to be had. */
-import { Client, credentials, Metadata } from '@grpc/grpc-js';
+import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { HoldState } from '../../../src/gen/index.js';
-import { services } from '../../../src/rpc/definitions.js';
+import { codec, ERROR_TRAILER, services } from '../../../src/rpc/definitions.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { until } from '../../support/drill.js';
 
@@ -70,7 +70,7 @@ test('whoever may only register holds his place, and hears who takes it', async 
     );
     const said: Record<string, unknown>[] = [];
     call.on('data', (message) => said.push(message));
-    const ended = new Promise<Error>((resolve) => call.on('error', resolve));
+    const ended = new Promise<ServiceError>((resolve) => call.on('error', resolve));
     return { call, said, ended };
   };
   const first = hold({ id: 'a', port: 1 });
@@ -84,5 +84,6 @@ test('whoever may only register holds his place, and hears who takes it', async 
   );
   expect(first.said.at(-1)).toMatchObject({ instance: { address: '10.0.0.1', port: 2 } });
   await admin.deregister('web-pay', 'a');
-  expect(String(await second.ended)).toContain('deregistered');
+  const [detail] = (await second.ended).metadata.get(ERROR_TRAILER);
+  expect(codec('ErrorDetail').decode(detail as Buffer).code).toBe('DEREGISTERED');
 });

@@ -1,8 +1,10 @@
 /** Callers with JWTs at the gRPC door: who they are is found out before their calls begin, and nothing that they sent is lost. */
+
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { services } from '../../../src/rpc/definitions.js';
 import { AUDIENCE, TestIssuer } from '../../support/issuer.js';
+import { redact } from '../../support/redact.js';
 import { eventually, Harness } from './harness.js';
 
 let harness: Harness;
@@ -36,10 +38,12 @@ const stranger = async () => bearing(await issuer.sign({ sub: `caller-${subjects
 test('a call waits until it is known who makes it', async () => {
   await harness.call(services.Tree.Create, { path: '/jwt' }, await stranger());
   const forged = bearing(await issuer.sign({ aud: 'another' }));
-  await expect(harness.call(services.Tree.Get, { path: '/jwt' }, forged)).rejects.toMatchObject({
-    code: status.UNAUTHENTICATED,
-    details: expect.stringContaining('no issuer that this cluster trusts has signed'),
-  });
+  const call = harness.call(services.Tree.Get, { path: '/jwt' }, forged);
+  const failure = await call.catch((error) => error);
+  expect(failure.code).toBe(status.UNAUTHENTICATED);
+  expect(redact(failure.details, { issuer: issuer.url })).toMatchInlineSnapshot(
+    `"no issuer that this cluster trusts has signed this JWT for it: it names the issuer "<issuer>" and the audience "another"; the log of the member says what is wrong"`,
+  );
 });
 
 test('what is sent before that is taken afterwards, the end of the stream too', async () => {

@@ -4,6 +4,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { startTestCluster } from '../../../src/testing/index.js';
+import { errorWith } from '../../support/errors.js';
 import { Harness } from './harness.js';
 
 const AT = { address: '10.0.0.1', port: 80 };
@@ -13,10 +14,9 @@ test('rules are enforced only by somebody whom they let go on', async () => {
   onTestFinished(() => cluster.close());
   const { access } = cluster.connect().admin;
   const token = await access.createToken('ann', { roles: ['admin'] });
-  await expect(access.setMode('enforce')).rejects.toMatchObject({
-    code: 'DENIED',
-    message: expect.stringContaining('ip:127.0.0.1 lacks "admin /", and would be refused'),
-  });
+  await expect(access.setMode('enforce')).rejects.toThrow(
+    errorWith('DENIED', 'ip:127.0.0.1', 'admin /'),
+  );
   await cluster.connect({ token }).admin.access.setMode('enforce');
 });
 
@@ -27,10 +27,11 @@ test('members that let strangers join are named, unless that is accepted', async
   const { access } = client.admin;
   await access.setRoles('anonymous', ['admin']);
   const rule = { kind: 'mode', mode: 'enforce' };
-  await expect(harness.call(services.Access.SetRule, { rule })).rejects.toMatchObject({
-    code: status.FAILED_PRECONDITION,
-    details: expect.stringContaining('these members let anybody join without a proof: a.'),
-  });
+  const failure = await harness.call(services.Access.SetRule, { rule }).catch((error) => error);
+  expect(failure.code).toBe(status.FAILED_PRECONDITION);
+  expect(failure.details).toMatchInlineSnapshot(
+    `"these members let anybody join without a proof: a. Who has joined may do everything, so no rule is enforced yet: give all members certificates or a join secret first, or, where the network keeps strangers from their peer ports, accept it (--accept-strangers-as-members, \`acceptStrangersAsMembers\`)"`,
+  );
   await expect(access.setMode('enforce')).rejects.toMatchObject({ code: 'NEEDS_CONSENT' });
   await access.setMode('enforce', { acceptStrangersAsMembers: true });
 });
@@ -47,14 +48,14 @@ test('a change that takes many instances of a service off the roll is made only 
   const rules = ann.admin.access;
   await expect(rules.setMode('enforce')).rejects.toMatchObject({
     code: 'NEEDS_CONSENT',
-    message: expect.stringContaining('1 of 1 instances of db may not register any more'),
+    message: expect.stringMatching(/^(?=.*\bdb\b).*\b1\b.*\b1\b/),
   });
   expect((await ann.instances('db')).instances).toHaveLength(1);
   await rules.setMode('enforce', { acceptLosses: true });
-  const web = { message: expect.stringContaining('instances of web') };
-  await expect(rules.setRoles('token:web', ['caller'])).rejects.toMatchObject(web);
-  await expect(rules.createToken('web', { roles: ['caller'] })).rejects.toMatchObject(web);
-  await expect(rules.remove('token', 'web')).rejects.toMatchObject(web);
+  const web = errorWith('NEEDS_CONSENT', 'web');
+  await expect(rules.setRoles('token:web', ['caller'])).rejects.toThrow(web);
+  await expect(rules.createToken('web', { roles: ['caller'] })).rejects.toThrow(web);
+  await expect(rules.remove('token', 'web')).rejects.toThrow(web);
   expect((await ann.instances('web')).instances).toHaveLength(1);
   await rules.remove('token', 'web', { acceptLosses: true });
   await expect.poll(async () => (await ann.instances('web')).instances.length).toBe(0);

@@ -8,6 +8,7 @@ import { openHttpDoor } from '../../../src/doors/http/server.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { HTTP_CONNECTIONS_MAX } from '../../../src/types/limits.js';
 import { until } from '../../support/drill.js';
+import { mentioning } from '../../support/errors.js';
 import { Harness } from '../grpc/harness.js';
 
 let harness: Harness;
@@ -154,17 +155,18 @@ test('a fleet whose servers have addresses of their own is shown one set, unless
 });
 
 test.each([
-  ['web/a', 'no json', /JSON object/],
-  ['web/a', { port: 'x' }, /port: must be a whole number/],
-  ['web/a', { port: 1, prot: 'x' }, /prot: there is no such field/],
-  ['web/a', { port: 1, state: 'FINE' }, /state: there is no such choice/],
-  ['web/a?ttl=soon', { port: 1 }, /ttl must be a duration/],
-  ['web/a?ttl=1ms', { port: 1 }, /session timeout/],
-  ['web/%2F', { port: 1 }, /id/],
-])('bad input is refused by name: %s %j', async (place, body, why) => {
+  ['web/a', 'no json', ['JSON']],
+  ['web/a', { port: 'x' }, ['port']],
+  ['web/a', { port: 1, prot: 'x' }, ['prot']],
+  ['web/a', { port: 1, state: 'FINE' }, ['state']],
+  ['web/a?ttl=soon', { port: 1 }, ['ttl']],
+  ['web/a?ttl=1ms', { port: 1 }, []],
+  ['web/%2F', { port: 1 }, ['id']],
+])('bad input is refused by name: %s %j', async (place, body, mentions) => {
   const answer = await put(place, body);
   expect(answer).toMatchObject({ status: 400, body: { code: 'INVALID_ARGUMENT' } });
-  expect(answer.body.detail).toMatch(why);
+  expect(answer.body.detail).toEqual(mentioning(...mentions));
+  expect(answer.body.detail).toMatchSnapshot();
 });
 
 test('a body without an end is refused, and what is not there is said to be so', async () => {

@@ -45,7 +45,9 @@ test('the document is valid, and says in words what the fields mean', async () =
   expect(errors).toBeUndefined();
   expect(valid).toBe(true);
   const { schemas } = document.components;
-  expect(schemas.Instance.properties.incarnation.description).toContain('fencing token');
+  expect(schemas.Instance.properties.incarnation.description).toMatchInlineSnapshot(
+    `"Revision of the latest claim: a fencing token."`,
+  );
 });
 
 /** Names that are there now and then, and whatever else somebody may write. */

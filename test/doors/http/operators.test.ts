@@ -101,8 +101,10 @@ test('why an instance left is said in a sentence, with what to do', async () => 
   await http.delete('/services/gone/instances/a?reason=old');
   const { departures } = (await http.ask('/services/gone/why?id=a')).body;
   expect(departures).toMatchObject([{ id: 'a', reason: 'deregistered', why: 'old' }]);
-  expect(departures[0].text).toContain('"old"');
-  expect(departures[0].advice).toContain('ask');
+  expect(departures[0].text).toMatch(/\bold\b/);
+  expect(departures[0].advice).toMatchInlineSnapshot(
+    `"ask ip:127.0.0.1; see also \`rollcall events audit\`"`,
+  );
 });
 
 test('what has happened, who calls, and how calls go is answered', async () => {

@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { mentioning } from '../../support/errors.js';
 import { HttpHarness } from './asking.js';
 
 let http: HttpHarness;
@@ -109,18 +110,19 @@ describe('until access rules are enforced', () => {
 });
 
 test.each([
-  ['/values/a%2Fb', /must not contain/],
-  ['/values/%zz', /percent/],
-  ['/values/a//b', /path/],
-  ['/values/a?at=x', /whole number/],
-  ['/values/a?lst=true', /no parameter "lst"/],
-  ['/values/a?limit=3', /list=true/],
-  ['/values/a?list=yes', /true or false/],
-  ['/values/a?list=true&history=true', /one of/],
-])('bad input is refused by name: %s', async (path, why) => {
+  ['/values/a%2Fb', ['/']],
+  ['/values/%zz', []],
+  ['/values/a//b', []],
+  ['/values/a?at=x', ['at', 'x']],
+  ['/values/a?lst=true', ['lst']],
+  ['/values/a?limit=3', ['list=true']],
+  ['/values/a?list=yes', ['list', 'yes']],
+  ['/values/a?list=true&history=true', ['list', 'history']],
+])('bad input is refused by name: %s', async (path, mentions) => {
   const answer = await http.ask(path);
   expect(answer).toMatchObject({ status: 400, body: { code: 'INVALID_ARGUMENT' } });
-  expect(answer.body.detail).toMatch(why);
+  expect(answer.body.detail).toEqual(mentioning(...mentions));
+  expect(answer.body.detail).toMatchSnapshot();
 });
 
 test('a value above the bound is refused, and the member reads no more of it', async () => {

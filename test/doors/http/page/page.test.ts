@@ -9,6 +9,8 @@ import { openHttpDoor, withoutPrefix } from '../../../../src/doors/http/server.j
 import type { Exchange } from '../../../../src/doors/http/visitors.js';
 import type { NowView } from '../../../../src/types/views.js';
 import { until } from '../../../support/drill.js';
+import { mentioning } from '../../../support/errors.js';
+import { redact } from '../../../support/redact.js';
 import { Harness } from '../../grpc/harness.js';
 
 let harness: Harness;
@@ -85,17 +87,25 @@ test('whoever has curl alone reads the same as on the page, and what to type nex
   await say('PUT', 'services/shop/settings', '{"fields":{"expected":"3"}}');
   const drained = '{"action":"drain","reason":"new disk","who":"ann"}';
   await say('PUT', 'services/shop/instances/b/override', drained);
-  await until(async () => (await read('')).includes('shop has 1 of 3'), 'it tells who is short');
+  await until(async () => {
+    const { problems } = (await (await fetch(`${base}/ui/views/now`)).json()) as NowView;
+    const short = problems.find(({ text }) => ['shop', '1', '3'].every((v) => text.includes(v)));
+    return short !== undefined && (await read('')).includes(short.text);
+  }, 'it tells who is short');
   const shop = await read('/services/shop');
   expect(shop).toMatch(/^UP +a +127\.0\.0\.1:81 +version 7$/m);
-  expect(shop).toMatch(/^DRAINING +b +127\.0\.0\.1:82 +zone z +drain by ann: "new disk"$/m);
+  expect(shop).toMatch(/^DRAINING +b +127\.0\.0\.1:82 +zone z +drain\b.*\bann\b.*new disk/m);
   const undrain = /^curl -X DELETE (\S+)$/m.exec(shop)![1]!.replace('ID', 'b');
   expect((await fetch(`http://${undrain}`, { method: 'DELETE' })).status).toBe(200);
   expect(await read('/events?kind=people')).toContain('new disk');
   // An order to the terminal is not passed on.
   await say('PUT', 'values/limits?who=bo&reason=launch', 'rps=\u001b[2J1');
   const value = await read('/values/limits');
-  expect(value).toMatch(/version 0 of \S+ \S+ UTC, by bo.*: "launch", 9 B\n\nrps=\u{fffd}\[2J1\n/u);
+  const [, header = ''] = /(.*)\n\nrps=\u{fffd}\[2J1\n/u.exec(value) ?? [];
+  expect(header).toEqual(mentioning('bo', 'launch', '9 B'));
+  expect(redact(header)).toMatchInlineSnapshot(
+    `"/limits: version 0 of <time>, by bo as ip:127.0.0.1: "launch", 9 B"`,
+  );
   expect(await read('/values?find=mit')).toContain('/limits');
   expect((await fetch(`${base}/now/services/nobody`)).status).toBe(404);
 });

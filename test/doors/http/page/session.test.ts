@@ -8,6 +8,7 @@ import { openHttpDoor } from '../../../../src/doors/http/server.js';
 import type { AccessRule } from '../../../../src/gen/index.js';
 import { services } from '../../../../src/rpc/definitions.js';
 import type { Outgoing } from '../../../../src/rpc/shapes.js';
+import { redact } from '../../../support/redact.js';
 import { Harness } from '../../grpc/harness.js';
 
 const SECRET = 's'.repeat(43);
@@ -81,7 +82,9 @@ test('a token becomes a cookie of the page, which sees and may what the token ma
   const { status, body } = await ask('GET', '/ui/views/now', { cookie });
   expect([status, body.frame.who]).toEqual([200, 'token:ann']);
   expect(body.frame.may).toEqual({ operate: false, write: false, readValues: true });
-  expect(body.unseen).toMatch(/those who may operate/);
+  expect(body.unseen).toMatchInlineSnapshot(
+    `"Events of instances and members are shown in the default namespace, to those who may operate the cluster."`,
+  );
   const out = await ask('DELETE', '/a/b/ui/session', { ...own(), cookie });
   expect(out.cookie).toMatch(/=; Path=\/a\/b\/; .*Max-Age=0$/);
 });
@@ -92,13 +95,14 @@ test('behind TLS the cookie goes over nothing else', async () => {
 });
 
 test.each([
-  ['that was never made', tokenText('bo', SECRET), 'not known here'],
-  ['that has ended', OLD, 'token old ended'],
-  ['that would end the cookie', 'x; Path=/', 'the body must be'],
-])('a token %s signs nobody in, and he hears why', async (_, token, why) => {
+  ['that was never made', tokenText('bo', SECRET), 'UNAUTHENTICATED'],
+  ['that has ended', OLD, 'UNAUTHENTICATED'],
+  ['that would end the cookie', 'x; Path=/', 'INVALID_ARGUMENT'],
+])('a token %s signs nobody in, and he hears why', async (_, token, code) => {
   const { status, cookie, body } = await signIn(token);
   expect(status).toBeGreaterThanOrEqual(400);
-  expect([cookie, body.detail]).toEqual(['', expect.stringContaining(why)]);
+  expect([cookie, body.code]).toEqual(['', code]);
+  expect(redact(body.detail)).toMatchSnapshot();
 });
 
 test("another page's question is not asked in his name", async () => {

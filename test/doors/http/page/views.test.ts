@@ -3,7 +3,9 @@ import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { openHttpDoor } from '../../../../src/doors/http/server.js';
 import { rolloutFields } from '../../../../src/roll/rollout.js';
 import type { Views } from '../../../../src/types/views.js';
+import { mentioning } from '../../../support/errors.js';
 import { PATIENCE_MS } from '../../../support/patience.js';
+import { redact } from '../../../support/redact.js';
 import { Harness } from '../../grpc/harness.js';
 
 let harness: Harness;
@@ -40,6 +42,8 @@ const register = (place: string, tags: object = {}) => {
   return send('PUT', `services/${service}/instances/${id}?ttl=600s`, said);
 };
 
+const redactSession = (text: string) => redact(text, { session: /0x[0-9a-f]+/g });
+
 describe('a service', () => {
   test('shows its instances, who left, and why', async () => {
     await register('web/a', { version: '7' });
@@ -51,7 +55,9 @@ describe('a service', () => {
     expect(service).toMatchObject({ name: 'web', up: 1, instances: 1 });
     expect(instances).toMatchObject([{ id: 'a', state: 'UP', version: '7', zone: 'a' }]);
     expect(gone).toMatchObject([{ id: 'b', reason: expect.any(String) }]);
-    expect(gone[0]!.text).toMatch(/^It deregistered itself .*\. If that was not intended, /);
+    expect(redactSession(gone[0]!.text)).toMatchInlineSnapshot(
+      `"It deregistered itself or closed its session: its process was stopped, or the command that \`rollcall register\` ran has ended (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` says how its command ended."`,
+    );
     expect(JSON.parse(settings)).toMatchObject({ fields: {} });
   });
 });
@@ -63,16 +69,18 @@ test('a service page says where its rollout stands', async () => {
   const how = { steps: [5, 100], everyMs: 1, since: 4_711, why: '', usual } as const;
   const fields = rolloutFields({ split, state: 'running', ...how });
   await send('PUT', 'services/rolled/settings', { fields });
-  const text = 'version=8 has 5 % of the users; then 100 %';
-  expect((await view('service', 'name=rolled')).rollout).toEqual({ text, since: 4_711 });
+  const { rollout } = await view('service', 'name=rolled');
+  expect(rollout).toEqual({ text: mentioning('version=8', '5', '100'), since: 4_711 });
+  expect(rollout!.text).toMatchInlineSnapshot(`"version=8 has 5 % of the users; then 100 %"`);
 });
 
 test('a service that nobody serves any more is a problem, until it is taken off the list', async () => {
   await register('hello/a');
   await send('DELETE', 'services/hello/instances/a');
-  const problem = { level: 'broken', word: 'NOBODY UP', cause: 'services/hello?tab=left' };
+  const problem = { level: 'broken', cause: 'services/hello?tab=left' };
   const problems = async () => (await view('now')).problems;
   await vi.waitFor(async () => expect(await problems()).toMatchObject([problem]), PATIENCE_MS);
+  expect((await problems())[0]!.word).toMatchInlineSnapshot(`"NOBODY UP"`);
   await send('DELETE', 'values/services/hello');
   await vi.waitFor(async () => expect(await problems()).toEqual([]), PATIENCE_MS);
 });
@@ -91,7 +99,10 @@ test('who left and came back stands among those that left, with why, and not as 
   await send('DELETE', 'services/back/instances/a');
   await register('back/a');
   const { gone, instances } = await view('service', 'name=back');
-  expect(gone).toMatchObject([{ id: 'a', isBack: true, text: expect.stringMatching(/^It /) }]);
+  expect(gone).toMatchObject([{ id: 'a', isBack: true }]);
+  expect(redactSession(gone[0]!.text)).toMatchInlineSnapshot(
+    `"It deregistered itself or closed its session: its process was stopped, or the command that \`rollcall register\` ran has ended (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` says how its command ended."`,
+  );
   expect(instances).toHaveLength(1);
   // It came last, though others had come before it left.
   const latest = async () => (await view('events', 'kind=instances')).happenings[0]!.kind;
@@ -103,7 +114,9 @@ test('a problem leads to where its cause is seen: who drains has not left', asyn
   await send('PUT', 'services/held/settings', { fields: { expected: '2' } });
   await send('PUT', 'services/held/instances/a/override', { action: 'drain', reason: 'disk' });
   const find = async () =>
-    (await view('now')).problems.find(({ text }) => text.startsWith('held has 0 of 2'));
+    (await view('now')).problems.find(({ text }) =>
+      ['held', '0', '2'].every((v) => text.includes(v)),
+    );
   await vi.waitFor(
     async () => expect(await find()).toMatchObject({ cause: 'services/held' }),
     PATIENCE_MS,
@@ -130,9 +143,10 @@ test('a search finds who is here, who has left and why, and values', async () =>
   await send('PUT', 'values/tills', 'two');
   const { instances, gone, values } = await view('find', 'text=TILL');
   expect(instances).toEqual([{ service: 'shop', id: 'till-1' }]);
-  expect(gone).toMatchObject([
-    { service: 'shop', id: 'till-2', text: expect.stringMatching(/^It /) },
-  ]);
+  expect(gone).toMatchObject([{ service: 'shop', id: 'till-2' }]);
+  expect(redactSession(gone[0]!.text)).toMatchInlineSnapshot(
+    `"It deregistered itself or closed its session: its process was stopped, or the command that \`rollcall register\` ran has ended (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` says how its command ended."`,
+  );
   expect(values).toEqual(['/tills']);
   expect((await view('find', 'text=team')).instances).toHaveLength(1);
   expect((await view('find', 'text=shop')).services).toMatchObject([{ name: 'shop', up: 1 }]);
@@ -148,5 +162,11 @@ test('a service that has lost somebody says so in each view, though nobody has s
   const row = async () => (await view('services', 'find=losing&problems=true')).rows[0];
   await vi.waitFor(async () => expect(await row()).toMatchObject({ lost: 1 }), PATIENCE_MS);
   const { problems } = await view('now');
-  expect(problems.find(({ word }) => word === 'LOST')?.text).toContain('has lost 1 of 2 instances');
+  const lost = problems.find(({ cause }) => cause.startsWith('services/losing'))!;
+  expect([lost.word, lost.text]).toMatchInlineSnapshot(`
+    [
+      "LOST",
+      "losing has lost 1 of 2 instances without a word",
+    ]
+  `);
 });
