@@ -3,6 +3,7 @@ import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import type { Client, ClientLogger } from '../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../src/testing/index.js';
 import { until } from '../support/drill.js';
+import { errorWith } from '../support/errors.js';
 
 const PROCESS_EVENTS = ['unhandledRejection', 'uncaughtException', 'warning'] as const;
 let trouble: unknown[] = [];
@@ -18,12 +19,15 @@ afterEach(async () => {
   for (const event of PROCESS_EVENTS) process.off(event, note);
 });
 
-async function setUp(): Promise<{ cluster: TestCluster; log: string[]; logger: ClientLogger }> {
+/** The level and the fields of a log call. */
+type LogEntry = Readonly<Record<string, unknown>>;
+
+async function setUp(): Promise<{ cluster: TestCluster; log: LogEntry[]; logger: ClientLogger }> {
   const cluster = await startTestCluster();
   onTestFinished(() => cluster.close());
-  const log: string[] = [];
-  const at = (level: string) => (_fields: object, message: string) => {
-    log.push(`${level} ${message}`);
+  const log: LogEntry[] = [];
+  const at = (level: string) => (fields: object) => {
+    log.push({ level, ...fields });
   };
   const logger = { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
   return { cluster, log, logger };
@@ -63,12 +67,15 @@ test('members that are killed under every kind of object trouble nobody', async 
   expect([held.registration.state, held.fixed.state]).toEqual(['CLOSED', 'CLOSED']);
   expect(held.session.state).toBe('LOST');
   expect(trouble).toEqual([]);
-  const told = log.join('\n');
-  expect(told).toMatch(/^info connected$/m);
-  expect(told).toMatch(/^warn connection lost: /m);
-  expect(told).toMatch(/^warn session suspended/m);
-  expect(told).toMatch(/^error session lost$/m);
-  expect(told).toMatch(/^warn registration lost with its session/m);
+  const endpoint = expect.any(String);
+  const session = held.session.id;
+  // The connection is established and lost; then the session is suspended and lost.
+  expect(log).toContainEqual({ level: 'info', endpoint });
+  expect(log).toContainEqual({ level: 'warn', endpoint, error: expect.any(Error) });
+  expect(log).toContainEqual({ level: 'warn', session });
+  expect(log).toContainEqual({ level: 'error', session });
+  const { service, id } = held.registration;
+  expect(log).toContainEqual({ level: 'warn', service, id });
 }, 20_000);
 
 test('a client that is closed under its calls fails them, and nothing else', async () => {
@@ -110,7 +117,13 @@ test('a registration that another one takes over says so in the log', async () =
   const terms = { id: 'i', takeover: true };
   await cluster.connect().register('s', { port: 2, address: '10.0.0.2' }, terms);
   await until(() => first.state === 'REPLACED', 'it is told');
-  expect(log).toContain('warn registration ended');
+  expect(log).toContainEqual({
+    level: 'warn',
+    service: 's',
+    id: 'i',
+    state: 'REPLACED',
+    error: errorWith('REPLACED'),
+  });
   expect(trouble).toEqual([]);
 });
 

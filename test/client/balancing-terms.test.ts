@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { balancingTerms, checkBalancing } from '../../src/client/discovery/terms.js';
 import type { BalancingOptions, DiscoverOptions } from '../../src/client/index.js';
 import { SILENT } from '../../src/roll/view.js';
+import { errorWith } from '../support/errors.js';
 
 const resolved = (options: DiscoverOptions, fields: Record<string, string> = {}, policy = '') =>
   balancingTerms(options, { ...SILENT, policy, fields }, 'here');
@@ -104,12 +105,14 @@ describe('an option is refused by its name', () => {
   ];
   test.each(wrong)('%s: %j', (name, balancing) => {
     const options = { balancing: balancing as BalancingOptions };
-    expect(() => checkBalancing(options)).toThrow(`option ${name} must be`);
+    expect(() => checkBalancing(options)).toThrow(errorWith('INVALID_ARGUMENT', name));
   });
 
   test('a subset beside a policy by key, which needs all instances', () => {
     const both = { balancer: 'ring-hash', balancing: { subset: 20 } } as const;
-    expect(() => checkBalancing(both)).toThrow(/subset must be 0 with the balancer ring-hash/);
+    expect(() => checkBalancing(both)).toThrow(
+      errorWith('INVALID_ARGUMENT', 'subset', 'ring-hash'),
+    );
     checkBalancing({ ...both, balancing: { subset: 0 } });
     checkBalancing({ ...both, balancer: 'p2c' });
   });

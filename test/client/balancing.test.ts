@@ -45,7 +45,7 @@ describe('an instance that fails', () => {
     for (let i = 0; i < 5; i++) call('error', { id: 'b' });
     expect(picks(100)).toEqual(new Set(['a', 'c']));
     expect(events).toMatchObject([{ service: 's', id: 'b', type: 'ejected' }]);
-    expect(events[0]!.reason).toMatch(/5 errors/);
+    expect(events[0]!.reason).toMatchInlineSnapshot(`"5 errors in a row"`);
     await time.advance(31_000);
     expect(picks(100)).toEqual(new Set(['a', 'b', 'c']));
     expect(events.at(-1)).toMatchObject({ id: 'b', type: 'readmitted' });
@@ -89,7 +89,9 @@ test('an instance that has its fill of requests is passed over, and when all hav
   const { balancing } = setUp({ balancing: { limits: { requestsMax: 2 } } }, ...ABC);
   const held: Picked[] = [];
   for (let i = 0; i < 6; i++) held.push(balancing.acquire()!);
-  expect(() => balancing.acquire()).toThrow(/limit of requests/);
+  expect(() => balancing.acquire()).toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: OVERLOADED: s: every instance has reached its limit of requests, or is being probed]`,
+  );
   held[0]!.report('ok');
   expect(balancing.acquire()!.instance.id).toBe(held[0]!.instance.id);
 });
@@ -156,14 +158,20 @@ test('what is repeated is a share of the calls, and some each second', () => {
   for (let i = 0; i < 100; i++) balancing.acquire()!.report('ok');
   const again = { attempt: 2, repeated: true };
   for (let i = 0; i < 21; i++) balancing.acquire(again)!.report('ok');
-  expect(() => balancing.acquire(again)).toThrow(/^OVERLOADED: s: the retry budget is used up/);
+  expect(() => balancing.acquire(again)).toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: OVERLOADED: s: the retry budget is used up]`,
+  );
   balancing.acquire({ attempt: 2 })!.report('ok');
 });
 
 test('nothing is repeated where retries are off', () => {
   const { balancing } = setUp({ balancing: { retry: false } }, ...ABC);
   balancing.acquire()!.report('error');
-  expect(() => balancing.acquire({ attempt: 2, repeated: true })).toThrow(/budget/);
+  expect(() =>
+    balancing.acquire({ attempt: 2, repeated: true }),
+  ).toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: OVERLOADED: s: the retry budget is used up]`,
+  );
 });
 
 describe('a subset', () => {

@@ -62,7 +62,9 @@ test('a call that finds nobody is told with the reason', () => {
   const { calls, acquire } = setUp('a');
   expect(() => acquire({ exclude: ['a'] })).toThrow('nobody');
   using _ = acquire({});
-  expect(() => acquire({ attempt: 2 })).toThrow(/limit of requests/);
+  expect(() => acquire({ attempt: 2 })).toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: OVERLOADED: s: every instance has reached its limit of requests, or is being probed]`,
+  );
   const refused = { id: undefined, result: 'refused', latencyMs: 0 };
   expect(calls).toMatchObject([
     { ...refused, code: 'NO_INSTANCE', attempt: 1 },

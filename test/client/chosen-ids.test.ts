@@ -3,6 +3,7 @@ import { hostname } from 'node:os';
 import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../src/testing/index.js';
 import { until } from '../support/drill.js';
+import { errorWith } from '../support/errors.js';
 
 const NAME = `${hostname()}-8080`;
 const at = (address: string) => ({ port: 8080, address });
@@ -53,11 +54,7 @@ test('an id that was named is refused, and the refusal says who has had it since
   const { one, other, ids } = await setUp();
   await one.register('s', at(A), { id: 'blue' });
   const refused = other.register('s', at(B), { id: 'blue' });
-  await expect(refused).rejects.toMatchObject({
-    code: 'ID_IN_USE',
-    message: expect.stringMatching(
-      /s\/blue is http:\/\/10\.0\.0\.1:8080, on the roll since 20\d\d-.*Z/,
-    ),
-  });
+  await expect(refused).rejects.toThrow(errorWith('ID_IN_USE', 's/blue', 'http://10.0.0.1:8080'));
+  await expect(refused).rejects.toThrow(/20\d\d-\S*Z/);
   expect(await ids()).toEqual(['blue']);
 });

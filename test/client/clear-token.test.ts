@@ -9,13 +9,14 @@ import { describeFailure } from '../../src/cli/errors.js';
 import { createProgram } from '../../src/cli/program.js';
 import { connect } from '../../src/client/index.js';
 import type { ClientOptions } from '../../src/client/types.js';
+import { mentioning } from '../support/errors.js';
 
 const AWAY = '192.0.2.1:8655';
 const TOKEN = `rct_web.${'x'.repeat(43)}`;
 const JWT = `eyJhbGciOiJFUzI1NiJ9.eyJpc3MiOiJodHRwczovL2EifQ.${'x'.repeat(86)}`;
 const REFUSED = {
   code: 'INVALID_ARGUMENT',
-  message: expect.stringMatching(/would go to 192\.0\.2\.1:\d+ in clear.* with insecure or /),
+  message: mentioning('192.0.2.1:', 'insecure', 'ROLLCALL_INSECURE'),
 };
 let folder: string;
 

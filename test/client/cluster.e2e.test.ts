@@ -9,6 +9,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import type { Client, RollEvent } from '../../src/client/index.js';
 import { connect } from '../../src/client/index.js';
 import { TestCluster, type TestMember } from '../support/cluster.js';
+import { errorWith } from '../support/errors.js';
 
 let cluster: TestCluster;
 const ends: (() => Promise<void>)[] = [];
@@ -146,7 +147,7 @@ describe('a registered server', () => {
       });
     });
     await empty;
-    expect(() => discovery.pick()).toThrow('NO_INSTANCE');
+    expect(() => discovery.pick()).toThrow(errorWith('NO_INSTANCE'));
   });
 
   test('is not picked while it drains, and says so on the roll', async () => {

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../src/testing/index.js';
+import { errorWith } from '../support/errors.js';
 
 let cluster: TestCluster;
 let operator: Client;
@@ -41,8 +42,9 @@ test('whoever may only read is told none of it', async () => {
 });
 
 test('a member in a program of tests does not examine that program’s machine', async () => {
-  await expect(operator.admin.diagnosis.examine()).rejects.toMatchObject({
-    code: 'UNIMPLEMENTED',
-    message: expect.stringContaining('inside of another program'),
-  });
+  const examined = operator.admin.diagnosis.examine();
+  await expect(examined).rejects.toThrow(errorWith('UNIMPLEMENTED'));
+  await expect(examined).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: UNIMPLEMENTED: a member inside of another program does not examine its machine]`,
+  );
 });

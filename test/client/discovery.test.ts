@@ -10,6 +10,7 @@ import type * as wire from '../../src/gen/index.js';
 import { RollcallError } from '../../src/types/errors.js';
 import { asRevision } from '../../src/types/ids.js';
 import type { InstanceState } from '../../src/types/instance.js';
+import { errorWith } from '../support/errors.js';
 import { instanceNode } from '../support/instance.js';
 import { firstChoice, settle, TestTime } from './test-time.js';
 
@@ -67,7 +68,7 @@ describe('a view', () => {
   test('is pending until the first snapshot, then live', () => {
     const { discovery, watch, seen } = setUp();
     expect(discovery.state).toBe('PENDING');
-    expect(() => discovery.pick()).toThrow(/NO_INSTANCE.*ready/);
+    expect(() => discovery.pick()).toThrow(errorWith('NO_INSTANCE', 'ready'));
     watch.receive(snapshot(5, [node('a'), node('b')]));
     expect(seen).toEqual(['LIVE a,b']);
     expect([discovery.revision, discovery.ageMs]).toEqual([5, 0]);
@@ -128,10 +129,12 @@ describe('a view', () => {
     for (let i = 0; i < 8; i++) expect(discovery.pick().id).toBe('a');
     watch.receive(event(6, 2, node('a')));
     expect(() => discovery.pick()).toThrow(
-      'none of 3 known instances can be used: STARTING, DRAINING, DOWN',
+      errorWith('NO_INSTANCE', '3', 'STARTING, DRAINING, DOWN'),
     );
     for (const [i, each] of others.entries()) watch.receive(event(7 + i, 2, each));
-    expect(() => discovery.pick()).toThrow('no instance is registered');
+    expect(() => discovery.pick()).toThrowErrorMatchingInlineSnapshot(
+      `[RollcallError: NO_INSTANCE: s: no instance is registered]`,
+    );
   });
 });
 
@@ -243,9 +246,10 @@ describe('whoever waits for it', () => {
   test('is told what is missing at the deadline', async () => {
     const { discovery, watch, time } = setUp();
     watch.receive(snapshot(5, [node('a')]));
-    const missed = expect(discovery.ready({ min: 2, timeoutMs: 5 })).rejects.toThrow(
-      '1 of 2 instances are UP',
-    );
+    const missed = expect(discovery.ready({ min: 2, timeoutMs: 5 })).rejects.toMatchObject({
+      code: 'TIMEOUT',
+      message: expect.stringMatching(/\b1\b.*\b2\b/),
+    });
     await time.advance(5);
     await missed;
   });

@@ -3,6 +3,7 @@ import { createServer } from 'node:http';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import type { Client } from '../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../src/testing/index.js';
+import { errorWith } from '../support/errors.js';
 
 const PLACE = { address: '10.0.0.1', port: 80 };
 let cluster: TestCluster;
@@ -44,7 +45,9 @@ const ACTS: Record<string, () => Promise<unknown>> = {
   'a value': () => client.value('/').ready(),
   'a lock': () => client.lock('/l').run(async () => undefined),
   'a deadline': () =>
-    expect(client.discover('nobody').ready({ timeoutMs: 50 })).rejects.toThrow('0 of 1'),
+    expect(client.discover('nobody').ready({ timeoutMs: 50 })).rejects.toThrow(
+      errorWith('TIMEOUT', 'nobody', '0', '1'),
+    ),
   'a test cluster': () => cluster.leader(),
 };
 

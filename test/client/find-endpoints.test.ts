@@ -12,7 +12,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { findEndpoints } from '../../src/client/find-endpoints.js';
+import { mentioning } from '../support/errors.js';
 import { needs } from '../support/needs.js';
+import { redact } from '../support/redact.js';
 
 const DEFAULT = '127.0.0.1:8655';
 let project: string;
@@ -46,10 +48,10 @@ test('ours in a folder above is taken', () => {
 test('one that others may write to is passed over, with the reason and the remedy', () => {
   chmodSync(file, 0o666);
   expect(find()).toBe(DEFAULT);
-  expect(reasons).toEqual([
-    expect.stringContaining(`ignored ${file}: others may write to ${file}`),
-  ]);
-  expect(reasons[0]).toContain('set ROLLCALL_ENDPOINTS');
+  expect(reasons).toEqual([mentioning(file, 'ROLLCALL_ENDPOINTS')]);
+  expect(redact(reasons[0]!, { file })).toMatchInlineSnapshot(
+    `"ignored <file>: others may write to <file>. To use its endpoints anyway, set ROLLCALL_ENDPOINTS"`,
+  );
 });
 
 test('so is one in a folder that others may write to', () => {
@@ -62,7 +64,7 @@ test('so is one of another user, by itself or by a link', (context) => {
   needs(context, process.getuid?.() === 0 ? undefined : 'giving a file away takes root');
   chownSync(file, 4711, 4711);
   expect(find()).toBe(DEFAULT);
-  expect(reasons).toEqual([expect.stringContaining('belongs to another user (uid 4711)')]);
+  expect(reasons).toEqual([mentioning(file, '4711')]);
   rmSync(file);
   writeFileSync(join(project, 'theirs'), '10.0.0.2:8655');
   chownSync(join(project, 'theirs'), 4711, 4711);

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { type Client, ids } from '../../src/client/index.js';
 import { createIds, type IdsHost } from '../../src/client/recipes/ids.js';
 import { startTestCluster, type TestCluster } from '../../src/testing/index.js';
+import { errorWith } from '../support/errors.js';
 import { PATIENCE_MS } from '../support/patience.js';
 
 let cluster: TestCluster;
@@ -53,7 +54,7 @@ test('ids of several processes are unique and rise, also from a process that beg
   const [a, b] = [first.next(), first.next()];
   expect(b > a && a > 0n).toBe(true);
   await first.close();
-  expect(() => first.next()).toThrow(/closed/);
+  expect(() => first.next()).toThrow(errorWith('CLOSED'));
   // It gets the number that has just become free.
   const again = await ids(client, 'orders');
   expect(again.next() > b).toBe(true);
@@ -68,7 +69,7 @@ test('who stood still for longer than he had time in advance makes no more until
   const maker = await createIds(still.host, 'still');
   maker.next();
   still.sleep(61_000);
-  expect(() => maker.next()).toThrow(/no more ids until the cluster answers/);
+  expect(() => maker.next()).toThrow(errorWith('UNAVAILABLE'));
   await maker.close();
 });
 
@@ -94,8 +95,12 @@ test('a number that somebody wrote by hand is left alone, and a wrong name or op
   const maker = await ids(client, 'odd', { bits: 53 });
   expect(Buffer.from((await client.get('/ids/odd/0'))!.data).toString()).toBe('mine');
   await maker.close();
-  await expect(ids(client, 'a/b')).rejects.toThrow(/name of ids/);
-  await expect(ids(client, 'a', { bits: 32 as 64 })).rejects.toThrow(/bits must be 64 or 53/);
+  await expect(ids(client, 'a/b')).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: INVALID_ARGUMENT: name of ids: name must not contain /]`,
+  );
+  await expect(ids(client, 'a', { bits: 32 as 64 })).rejects.toThrow(
+    errorWith('INVALID_ARGUMENT', 'bits', '64', '53'),
+  );
 });
 
 /** A number that began late, as after a restored backup, had its promise cut at the first renewal: ids made until then could come again. */
@@ -130,6 +135,6 @@ test('the one number that has become free is found among all', async () => {
   await Promise.all(numbers.map((maker) => client.put(`/ids/full/${maker}`, say(maker))));
   const maker = await ids(client, 'full');
   expect(Number((maker.next() >> 12n) & 1023n)).toBe(999);
-  await expect(ids(client, 'full')).rejects.toThrow(/all 1024 numbers below .* are taken/);
+  await expect(ids(client, 'full')).rejects.toThrow(errorWith('OVERLOADED', '1024', '/ids/full'));
   await maker.close();
 });

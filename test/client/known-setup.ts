@@ -17,6 +17,7 @@ export interface Reading {
 
 export class TestLog implements ClientLogger {
   readonly lines: string[] = [];
+  readonly warnings: { readonly fields: object; readonly message: string }[] = [];
   debug(_: object, message: string) {
     this.lines.push(`debug ${message}`);
   }
@@ -24,6 +25,7 @@ export class TestLog implements ClientLogger {
     this.lines.push(`info ${message}`);
   }
   warn(fields: object, message: string) {
+    this.warnings.push({ fields, message });
     const { reason } = fields as { readonly reason?: string };
     this.lines.push(`warn ${message}${reason === undefined ? '' : `: ${reason}`}`);
   }

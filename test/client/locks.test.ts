@@ -6,6 +6,7 @@ import { type Client, connect, type HeldLock, type Session } from '../../src/cli
 import { createLock, join } from '../../src/client/recipes/lock.js';
 import { startTestCluster, type TestCluster } from '../../src/testing/index.js';
 import { RollcallError } from '../../src/types/errors.js';
+import { errorWith } from '../support/errors.js';
 import { LinkProxy } from '../support/proxy.js';
 import { hostOf, lineOf, SHORT_MS, untilInLine } from './recipes-setup.js';
 
@@ -155,7 +156,7 @@ describe('a lock', () => {
   test('needs a path below the root', () => {
     const one = client();
     for (const path of ['/', 'relative', '/ends/', ''])
-      expect(() => one.lock(path)).toThrow('INVALID_ARGUMENT');
+      expect(() => one.lock(path)).toThrow(errorWith('INVALID_ARGUMENT'));
   });
 });
 

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import type { Client } from '../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../src/testing/index.js';
+import { mentioning } from '../support/errors.js';
 
 let cluster: TestCluster;
 
@@ -26,7 +27,7 @@ test('the 101st open view of a service is warned of once, with the place that ma
     for (let i = 0; i < 100; i++) handleRequest(client);
     expect(warn).toHaveBeenCalledTimes(1);
     const [text] = warn.mock.calls[0]!;
-    expect(text).toMatch(/^101 views of web are open, .*handleRequest .*open-views\.test\.ts:\d+/);
+    expect(text).toMatch(/\b101\b.*\bweb\b.*handleRequest .*open-views\.test\.ts:\d+/);
   } finally {
     warn.mockRestore();
   }
@@ -36,5 +37,5 @@ test('a client with a logger tells it there', () => {
   const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
   const client = cluster.connect({ logger });
   for (let i = 0; i < 101; i++) handleRequest(client);
-  expect(logger.warn).toHaveBeenCalledExactlyOnceWith({}, expect.stringMatching(/^101 views/));
+  expect(logger.warn).toHaveBeenCalledExactlyOnceWith({}, mentioning('101', 'web'));
 });

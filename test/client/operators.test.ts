@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../src/testing/index.js';
+import { errorWith } from '../support/errors.js';
 
 let cluster: TestCluster;
 let client: Client;
@@ -113,12 +114,10 @@ describe('a registration', () => {
     {
       act: 'an operator removes',
       perform: (service: string) => client.deregister(service, 'one', { who: 'ada' }),
-      message: 'an operator removed it',
     },
     {
       act: 'an operator takes off',
       perform: (service: string) => client.admin.takeOff(service, 'one', { who: 'ada' }),
-      message: 'an operator removed it',
     },
     {
       act: 'goes with a revoked session',
@@ -126,23 +125,21 @@ describe('a registration', () => {
         const { stat } = (await client.get(`/services/${service}/one`))!;
         await client.admin.revokeSession(stat.owner);
       },
-      message: 'an operator ended its session',
     },
     {
       act: 'a client deletes',
       perform: (service: string) => client.delete(`/services/${service}/one`),
-      message: 'a client deleted it',
     },
   ];
 
-  test.each(ACTS)('that $act ends as DEREGISTERED, and says so', async ({ perform, message }) => {
+  test.each(ACTS)('that $act ends as DEREGISTERED, and says so', async ({ perform }) => {
     const service = fresh('s');
     const registration = await client.register(service, { port: 1 }, { id: 'one' });
     await perform(service);
     for await (const state of registration.states()) if (state === 'DEREGISTERED') break;
     expect(registration.state).toBe('DEREGISTERED');
-    const text = `DEREGISTERED: ${message}`;
-    expect(registration.reason).toMatchObject({ code: 'DEREGISTERED', message: text });
+    expect(registration.reason).toEqual(errorWith('DEREGISTERED'));
+    expect(registration.reason?.message).toMatchSnapshot();
     expect(registration.signal.reason).toBe(registration.reason);
   });
 });

@@ -3,6 +3,7 @@ import { hostname } from 'node:os';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { type ClientOptions, connect } from '../../src/client/index.js';
 import { clientTerms } from '../../src/client/options.js';
+import { errorWith } from '../support/errors.js';
 
 const log = { debug() {}, info() {}, warn() {}, error() {} };
 
@@ -41,8 +42,7 @@ describe('a client', () => {
     ['signal', { signal: {} }],
   ])('is refused for a nonsense %s', (option, options) => {
     const make = () => connect('127.0.0.1:1', options as ClientOptions);
-    expect(make).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }));
-    expect(make).toThrow(`option ${option} must be`);
+    expect(make).toThrow(errorWith('INVALID_ARGUMENT', option));
   });
 
   test('are told where they belong when they stand first', () => {
@@ -78,8 +78,10 @@ describe('a client', () => {
   test('refuses what is no name of a service, or of a balancer', async () => {
     const made = connect('127.0.0.1:1');
     onTestFinished(() => made.close());
-    expect(() => made.discover('a/b')).toThrow('INVALID_ARGUMENT');
-    expect(() => made.roll('')).toThrow('INVALID_ARGUMENT');
-    expect(() => made.discover('a', { balancer: 'best' as 'p2c' })).toThrow('option balancer');
+    expect(() => made.discover('a/b')).toThrow(errorWith('INVALID_ARGUMENT'));
+    expect(() => made.roll('')).toThrow(errorWith('INVALID_ARGUMENT'));
+    expect(() => made.discover('a', { balancer: 'best' as 'p2c' })).toThrow(
+      errorWith('INVALID_ARGUMENT', 'balancer'),
+    );
   });
 });

@@ -14,17 +14,15 @@ const OURS = firstHistory(asClusterId('ours'));
 const OTHER = firstHistory(asClusterId('other'));
 const RECOVERED: History = { ...OURS, generation: 2, mark: 'm' };
 
-const REPLACED = 'warn another cluster answers now: reading and registering everything again';
-const STRANGER =
-  'warn an endpoint belongs to another cluster, or to an older state of this one: it is not used';
-
 function start(endpoints: readonly string[], each: Readonly<Record<string, History>> = {}) {
   const log = new TestLog();
   const made = setUp({ endpoints, log });
   made.cluster.history = OURS;
   for (const [endpoint, history] of Object.entries(each))
     made.cluster.member(endpoint).history = history;
-  const warnings = () => log.lines.filter((line) => /^warn .*cluster/.test(line));
+  // Only warnings about the identity of the cluster have the field `own`.
+  const warnings = () =>
+    log.warnings.filter(({ fields }) => 'own' in fields).map(({ message }) => message);
   return { ...made, warnings };
 }
 
@@ -75,7 +73,11 @@ describe('a client of one endpoint', () => {
     ]);
     expect(links.cluster.revision).toBeLessThan(10);
     expect(connection.seen.history).toBe('other.1');
-    expect(warnings()).toEqual([REPLACED]);
+    expect(warnings()).toMatchInlineSnapshot(`
+      [
+        "another cluster answers now: reading and registering everything again",
+      ]
+    `);
   });
 
   test('does not send it a change that names a revision of the former', async () => {
@@ -115,7 +117,7 @@ describe('a client of endpoints that belong to two clusters', () => {
     const ended = new Promise((resolve) => watch.subscribe(() => undefined, resolve));
     const error = await failure(tree.set('/x', '1'));
     expect(error).toMatchObject({ code: 'WRONG_CLUSTER', outcome: 'not-applied' });
-    expect(error.message).toContain('a:1 to ours, b:1 to other');
+    expect(error.message).toMatch(/a:1\b.*\bours\b.*b:1\b.*\bother\b/);
     expect(await ended).toMatchObject({ code: 'WRONG_CLUSTER' });
     expect(cluster.applied).toEqual([]);
   });
@@ -153,7 +155,7 @@ describe('a client of endpoints that belong to two clusters', () => {
     const set = failure(tree.set('/x', '1'));
     await time.advance(3_000);
     expect(await set).toMatchObject({ code: 'WRONG_CLUSTER', outcome: 'not-applied' });
-    expect((await set).message).toContain('a:1 to ours, b:1 to other');
+    expect((await set).message).toMatch(/a:1\b.*\bours\b.*b:1\b.*\bother\b/);
     expect(cluster.applied).toEqual([]);
   });
 
@@ -201,7 +203,11 @@ describe('a client of endpoints that belong to two clusters', () => {
     await time.advance(5_000);
     expect((await get)?.path).toBe('/s/a');
     expect(cluster.serving?.endpoint).toBe(A);
-    expect(warnings()).toEqual([STRANGER]);
+    expect(warnings()).toMatchInlineSnapshot(`
+      [
+        "an endpoint belongs to another cluster, or to an older state of this one: it is not used",
+      ]
+    `);
   });
 
   test('does not follow one that nobody knew to be others’ when its own is away for seconds', async () => {
@@ -242,7 +248,12 @@ describe('a client of endpoints that belong to two clusters', () => {
     }
     expect(links.cluster.history).toBe('other.1');
     expect(seen.at(-1)).toMatch(/^snapshot \d+ other.1 .* marked$/);
-    expect(warnings().filter((each) => each === REPLACED)).toHaveLength(1);
+    expect(warnings()).toMatchInlineSnapshot(`
+      [
+        "an endpoint belongs to another cluster, or to an older state of this one: it is not used",
+        "another cluster answers now: reading and registering everything again",
+      ]
+    `);
   });
 });
 

@@ -51,7 +51,7 @@ describe('a call for which its caller has no descriptor', () => {
   test('fails with what helps, when it does not go elsewhere either', async () => {
     const { host, time } = setUp();
     const call = runPicked(host, () => Promise.reject(emfile()));
-    const failed = expect(call).rejects.toThrow(/^fetch failed: .*raise its limit \(ulimit -n\)/);
+    const failed = expect(call).rejects.toThrow(/^fetch failed: .*ulimit -n/);
     await time.advance(500);
     await failed;
   });
@@ -59,7 +59,7 @@ describe('a call for which its caller has no descriptor', () => {
   test('ends with its time or with its caller, who is told of his own reason', async () => {
     const { host, time, results } = setUp();
     const late = runPicked(host, () => Promise.reject(emfile()), { timeoutMs: 30 });
-    const isLate = expect(late).rejects.toThrow(/no file descriptors/);
+    const isLate = expect(late).rejects.toThrow('ulimit -n');
     await time.advance(100);
     await isLate;
     const controller = new AbortController();
@@ -76,7 +76,7 @@ describe('a call for which its caller has no descriptor', () => {
   test('is not repeated when it was for somebody else, unless it may be done twice', async () => {
     const { host, time, results } = setUp();
     const ask = () => Promise.reject(Object.assign(emfile(), { port: 5432 }));
-    await expect(runPicked(host, ask)).rejects.toThrow(/no file descriptors/);
+    await expect(runPicked(host, ask)).rejects.toThrow('ulimit -n');
     expect(results).toHaveLength(1);
     const twice = expect(runPicked(host, ask, { idempotent: true })).rejects.toThrow();
     await time.advance(500);

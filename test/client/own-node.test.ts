@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import type { TreeWatch } from '../../src/client/core/watch.js';
 import { OwnNode } from '../../src/client/discovery/own-node.js';
 import type { Instance } from '../../src/types/instance.js';
+import { mentioning } from '../support/errors.js';
 import { node, snapshot } from './known-setup.js';
 
 const OURS = 5;
@@ -28,7 +29,7 @@ function follow(port = 80) {
   const own = new OwnNode(host, registered, {
     changed: ({ revision }) => seen.push(`changed ${revision}`),
     missing: () => seen.push('missing'),
-    replaced: ({ message }) => seen.push(message),
+    replaced: ({ code, message }) => seen.push(code, message),
     deregistered: () => seen.push('DEREGISTERED'),
   });
   const show = (incarnation: number) => {
@@ -43,18 +44,16 @@ test('another claim on its id ends it', () => {
   const { seen, show } = follow();
   show(OURS);
   show(OURS + 2);
-  expect(seen).toEqual([`changed ${OURS}`, expect.stringContaining('took the id')]);
+  expect(seen).toEqual([`changed ${OURS}`, 'REPLACED', expect.any(String)]);
 });
 
-test.each([
-  [97, 'the same address and port (http://127.0.0.1:97)'],
-  [98, 'took the id: http://127.0.0.1:97'],
-])(
+test.each([97, 98])(
   'who has taken the id is named, and whether it passes for this server at port %i',
-  (port, text) => {
+  (port) => {
     const { seen, show } = follow(port);
     show(OURS + 2);
-    expect(seen).toEqual([expect.stringContaining(text)]);
+    expect(seen).toEqual(['REPLACED', mentioning('http://127.0.0.1:97')]);
+    expect(seen[1]).toMatchSnapshot();
   },
 );
 

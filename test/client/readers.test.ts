@@ -8,6 +8,7 @@ import type { RollEvent, WatchEvent, WatchOptions } from '../../src/client/index
 import type * as wire from '../../src/gen/index.js';
 import { RollcallError } from '../../src/types/errors.js';
 import { asRevision } from '../../src/types/ids.js';
+import { errorWith } from '../support/errors.js';
 import { instanceNode } from '../support/instance.js';
 import { settle, TestTime } from './test-time.js';
 
@@ -95,7 +96,7 @@ describe('a reader of anything', () => {
       throw new RollcallError('DENIED', 'no');
     }, signal);
     expect((await items.next()).value).toBe(1);
-    await expect(items.next()).rejects.toThrow('DENIED');
+    await expect(items.next()).rejects.toThrow(errorWith('DENIED'));
     expect(await items.next()).toEqual(OVER);
     expect(getEventListeners(signal, 'abort')).toEqual([]);
   });
@@ -136,8 +137,8 @@ describe('a watch', () => {
   test('has one reader at a time, and says so to a second', async () => {
     const { watch } = setUpWatch();
     const first = watch[Symbol.asyncIterator]();
-    expect(() => watch[Symbol.asyncIterator]()).toThrow('is being read already');
-    expect(() => watch.subscribe(() => undefined)).toThrow('is being read already');
+    expect(() => watch[Symbol.asyncIterator]()).toThrow(errorWith('INVALID_ARGUMENT'));
+    expect(() => watch.subscribe(() => undefined)).toThrow(errorWith('INVALID_ARGUMENT'));
     await first.return?.();
     for await (const _ of watch) expect.unreachable('the watch was closed');
   });

@@ -50,7 +50,9 @@ describe('the text of a saved list', () => {
       expect(decoded(other).refused).toBeDefined();
       expect(decoded(text.subarray(0, i)).refused).toBeDefined();
     }
-    expect(decoded(Buffer.concat([text, Buffer.from('\n')])).refused).toContain('damaged');
+    expect(decoded(Buffer.concat([text, Buffer.from('\n')])).refused).toMatchInlineSnapshot(
+      `"it is damaged: wrong checksum"`,
+    );
   });
 
   test('is refused when it is anything else, whatever that is', () => {
@@ -63,7 +65,9 @@ describe('the text of a saved list', () => {
 
   test('of a later format is refused as such', () => {
     const later = textOf(roll()).toString().replace('roll 1\n', 'roll 2\n');
-    expect(decoded(Buffer.from(later)).refused).toBe('its format 2 is of a newer version');
+    expect(decoded(Buffer.from(later)).refused).toMatchInlineSnapshot(
+      `"its format 2 is of a newer version"`,
+    );
   });
 
   test('of another service or filter is refused as such', () => {
@@ -76,7 +80,7 @@ describe('the text of a saved list', () => {
       { service: 't', filter },
       { service: 's', filter: { zone: 'z' } },
     ]) {
-      expect(decoded(text, subject).refused).toBe('it is of another service');
+      expect(decoded(text, subject).refused).toMatchSnapshot();
     }
   });
 
@@ -130,7 +134,7 @@ describe('a file', () => {
     await files.write(SUBJECT, roll());
     const tags = { text: 'x'.repeat(100_000) };
     const many = Array.from({ length: 200 }, (_, i) => ({ ...instance('a'), id: `i${i}`, tags }));
-    await expect(files.write(SUBJECT, roll({ instances: many }))).rejects.toThrow('bytes');
+    await expect(files.write(SUBJECT, roll({ instances: many }))).rejects.toThrow(RangeError);
     expect((await files.read(SUBJECT))?.roll).toEqual(roll());
     expect(readdirSync(folder).length).toBe(1);
   });

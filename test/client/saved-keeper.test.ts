@@ -111,9 +111,11 @@ describe('a client', () => {
     const { keeper, log, read } = keeping(folder);
     const place = keeper.open(source(roll()).asked);
     expect(await place.load()).toBeUndefined();
-    expect(log.lines).toEqual([
-      'warn the saved list of a service is not used: it is damaged: wrong checksum',
-    ]);
+    expect(log.lines).toMatchInlineSnapshot(`
+      [
+        "warn the saved list of a service is not used: it is damaged: wrong checksum",
+      ]
+    `);
     place.note();
     await keeper.close();
     expect(await read()).toEqual(roll());
@@ -131,7 +133,11 @@ describe('a client', () => {
       await time.advance(60_000);
       return kept.taken === 3;
     }, 'it was tried again');
-    expect(log.lines).toEqual(['warn last known instances cannot be saved']);
+    expect(log.lines).toMatchInlineSnapshot(`
+      [
+        "warn last known instances cannot be saved",
+      ]
+    `);
     rmSync(taken);
     await keeper.close();
     expect(await read()).toEqual(roll());
@@ -148,7 +154,8 @@ describe('a client', () => {
     const tags = { text: 'x'.repeat(70_000) };
     kept.kept = roll({ revision: 10, instances: [{ ...instance('a'), tags }] });
     await keeper.close();
-    expect(log.lines).toEqual(['warn last known instances cannot be saved']);
+    expect(log.lines).toHaveLength(1);
+    expect(log.warnings).toMatchObject([{ fields: { error: { code: 'ENOSPC' } } }]);
     expect((await read())?.revision).toBe(9);
     expect(readdirSync(disk.path).length).toBe(1);
   });
@@ -187,7 +194,9 @@ describe('a client', () => {
     await new RollFiles(folder).write(SUBJECT, roll({ history: 'c2.1' }));
     const { keeper, log } = keeping(folder);
     expect(await keeper.open(source(undefined).asked).load()).toBeUndefined();
-    expect(log.lines.at(-1)).toContain('it is of another cluster');
+    expect(log.lines.at(-1)).toMatchInlineSnapshot(
+      `"warn the saved list of a service is not used: it is of another cluster"`,
+    );
     await keeper.close();
     const unsure = keeping(folder, { history: '' }).keeper;
     expect((await unsure.open(source(undefined).asked).load())?.history).toBe('c2.1');

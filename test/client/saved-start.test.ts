@@ -5,6 +5,7 @@ import { RollFiles } from '../../src/client/discovery/saved-rolls.js';
 import { type ClientOptions, connect } from '../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../src/testing/index.js';
 import { until } from '../support/drill.js';
+import { errorWith } from '../support/errors.js';
 import { newFolder, SUBJECT } from './saved-setup.js';
 
 /** Nobody listens there. */
@@ -94,6 +95,8 @@ test('what a client leaves is of its cluster, at a revision, of a time', async (
 
 test('what is no folder is refused by name', () => {
   for (const savedRolls of ['', 5 as never, null as never]) {
-    expect(() => connect(NOWHERE, { savedRolls })).toThrow(/INVALID_ARGUMENT.*savedRolls/);
+    expect(() => connect(NOWHERE, { savedRolls })).toThrow(
+      errorWith('INVALID_ARGUMENT', 'savedRolls'),
+    );
   }
 });

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, connect, type Permit } from '../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../src/testing/index.js';
+import { errorWith } from '../support/errors.js';
 import { lineOf, untilInLine } from './recipes-setup.js';
 
 let cluster: TestCluster;
@@ -64,10 +65,14 @@ test('two programs that name different limits are told so, and so is one that ta
   const [a, b] = at('/semaphores/odd');
   const held = await a!.acquire();
   const other = clients[1]!.semaphore('/semaphores/odd', { limit: 3 });
-  await expect(other.acquire()).rejects.toThrow(
-    /used by a semaphore with the limit 2 already, and this is a semaphore with the limit 3/,
+  await expect(other.acquire()).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: INVALID_ARGUMENT: /semaphores/odd is used by a semaphore with the limit 2 already, and this is a semaphore with the limit 3: say the same limit everywhere, or take another path]`,
   );
-  await expect(clients[1]!.lock('/semaphores/odd').acquire()).rejects.toThrow(/this is a lock/);
+  await expect(
+    clients[1]!.lock('/semaphores/odd').acquire(),
+  ).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: INVALID_ARGUMENT: /semaphores/odd is used by a semaphore with the limit 2 already, and this is a lock for one holder: say the same limit everywhere, or take another path]`,
+  );
   await (await b!.acquire()).release();
   await held.release();
   expect(await lineOf(clients[0]!, '/semaphores/odd')).toEqual([]);
@@ -78,9 +83,13 @@ test('who does not want to wait gets a place that is free, and is told of anothe
   const [a, b, c] = at('/semaphores/now');
   const held = await a!.acquire(now);
   const other = clients[1]!.semaphore('/semaphores/now', { limit: 3 });
-  await expect(other.acquire(now)).rejects.toThrow(/with the limit 2 already, .* the limit 3/);
+  await expect(other.acquire(now)).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: INVALID_ARGUMENT: /semaphores/now is used by a semaphore with the limit 2 already, and this is a semaphore with the limit 3: say the same limit everywhere, or take another path]`,
+  );
   const lock = clients[1]!.lock('/semaphores/now');
-  await expect(lock.acquire(now)).rejects.toThrow(/with the limit 2 already, and this is a lock/);
+  await expect(lock.acquire(now)).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: INVALID_ARGUMENT: /semaphores/now is used by a semaphore with the limit 2 already, and this is a lock for one holder: say the same limit everywhere, or take another path]`,
+  );
   const second = await b!.acquire(now);
   await expect(c!.acquire(now)).rejects.toMatchObject({ code: 'TIMEOUT' });
   await Promise.all([held.release(), second.release()]);
@@ -88,5 +97,5 @@ test('who does not want to wait gets a place that is free, and is told of anothe
 
 test.each([0, -1, 1.5, 1001, '3'])('%j is no limit', (limit) => {
   const wrong = () => clients[0]!.semaphore('/semaphores/wrong', { limit: limit as number });
-  expect(wrong).toThrow(/limit must be a whole number from 1 to 1000/);
+  expect(wrong).toThrow(errorWith('INVALID_ARGUMENT', 'limit', '1000'));
 });

@@ -7,6 +7,8 @@ import { connect, type TlsOptions } from '../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../src/testing/index.js';
 import { createAuthority } from '../support/certificates.js';
 import { CertificateFolder } from '../support/credentials.js';
+import { errorWith } from '../support/errors.js';
+import { redact } from '../support/redact.js';
 
 let cluster: TestCluster;
 const authority = createAuthority('the authority');
@@ -55,14 +57,24 @@ test('calls of their own to a named member are as secure', async () => {
   expect((await secure.status({ endpoint })).endpoint).toBe(endpoint);
 });
 
+/** The message that `call` is rejected with, fit for a snapshot. */
+async function failureOf(call: Promise<unknown>): Promise<string> {
+  await expect(call).rejects.toThrow(errorWith('UNAVAILABLE'));
+  return redact(((await call.catch((error: unknown) => error)) as Error).message);
+}
+
 test('a member that nobody vouches for is not, and the reason is said in words', async () => {
   const endpoint = await front();
   const stranger = createAuthority('a stranger').certificate;
   const call = client(endpoint, { ca: stranger }).get('/');
   await expect(call).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'not-applied' });
-  await expect(call).rejects.toThrow(/certificate|signature/);
+  expect(await failureOf(call)).toMatchInlineSnapshot(
+    `"UNAVAILABLE: no member answers: 127.0.0.1:<port>: the certificate of this member is signed by a CA that is not trusted here: name the file of that CA; where it is named, an intermediate certificate is missing at the member"`,
+  );
   const named = client(endpoint, { ca: stranger }).status({ endpoint });
-  await expect(named).rejects.toThrow(/certificate|signature/);
+  expect(await failureOf(named)).toMatchInlineSnapshot(
+    `"UNAVAILABLE: 127.0.0.1:<port>: the certificate of this member is signed by a CA that is not trusted here: name the file of that CA; where it is named, an intermediate certificate is missing at the member"`,
+  );
 });
 
 test('a member by another name than expected is not used', async () => {
@@ -94,13 +106,15 @@ test('a member that is dialled by its number is held to that number', async () =
   expect(await client(endpoint, { ca: authority.certificate }).get('/')).toBeDefined();
   const other = client(elsewhere, { ca: authority.certificate });
   await expect(other.get('/')).rejects.toThrow(
-    /its certificate is for DNS:only\.test, and not for 127\.0\.0\.1/,
+    errorWith('UNAVAILABLE', 'DNS:only.test', '127.0.0.1'),
   );
 });
 
 test('a member in plain text is told apart from one that cannot be reached', async () => {
   const plain = client(cluster.endpoints[0]!, { ca: authority.certificate });
-  await expect(plain.get('/')).rejects.toThrow(/this member speaks without TLS/);
+  expect(await failureOf(plain.get('/'))).toMatchInlineSnapshot(
+    `"UNAVAILABLE: no member answers: 127.0.0.1:<port>: this member speaks without TLS: turn it off here, or give that member a certificate"`,
+  );
 });
 
 test('files are read again for each new connection, and those that cannot be used are not taken', async () => {
@@ -108,7 +122,9 @@ test('files are read again for each new connection, and those that cannot be use
   const ca = folder.write('ca.crt', createAuthority('a stranger').certificate);
   const endpoint = await front();
   const following = client(endpoint, { ca });
-  await expect(following.status({ endpoint })).rejects.toThrow(/a CA that is not trusted here/);
+  expect(await failureOf(following.status({ endpoint }))).toMatchInlineSnapshot(
+    `"UNAVAILABLE: 127.0.0.1:<port>: the certificate of this member is signed by a CA that is not trusted here: name the file of that CA; where it is named, an intermediate certificate is missing at the member"`,
+  );
   folder.write('ca.crt', authority.certificate);
   expect((await following.status({ endpoint })).hasQuorum).toBe(true);
   folder.write('ca.crt', 'half a fi');
@@ -125,11 +141,13 @@ test('the environment says which CA is trusted, unless the program does', async 
 
 test('a CA that is none is refused at once', () => {
   const using = (ca: string) => () => connect('127.0.0.1:1', { tls: { ca } });
-  expect(using('/not/there.crt')).toThrow(/INVALID_ARGUMENT.*\/not\/there\.crt/);
-  expect(using('-----BEGIN PRIVATE KEY-----')).toThrow(/tls\.ca holds no certificate/);
+  expect(using('/not/there.crt')).toThrow(errorWith('INVALID_ARGUMENT', '/not/there.crt'));
+  expect(using('-----BEGIN PRIVATE KEY-----')).toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: INVALID_ARGUMENT: option tls, or ROLLCALL_CA and the like, cannot be used: tls.ca holds no certificate: it must be PEM, -----BEGIN CERTIFICATE-----]`,
+  );
 });
 
 test('a key that is none is refused at once', () => {
   const tls = { ...server, key: 'no key' };
-  expect(() => connect('127.0.0.1:1', { tls })).toThrow(/INVALID_ARGUMENT.*tls/);
+  expect(() => connect('127.0.0.1:1', { tls })).toThrow(errorWith('INVALID_ARGUMENT', 'tls'));
 });

@@ -8,6 +8,7 @@ import { accessCalls } from '../../src/client/admin/admin.js';
 import { connect } from '../../src/client/index.js';
 import type { Client } from '../../src/client/types.js';
 import { eventually, Harness } from '../doors/grpc/harness.js';
+import { mentioning } from '../support/errors.js';
 import { PATIENCE_MS } from '../support/patience.js';
 
 let harness: Harness;
@@ -48,7 +49,7 @@ test('a client with a token does what its roles allow, and hears what it lacks',
     await discovery.ready({ min: 0 });
     await expect(client.get('/config')).rejects.toMatchObject({
       code: 'DENIED',
-      message: expect.stringContaining('token:shop lacks "read /config"'),
+      message: mentioning('token:shop', 'read /config'),
     });
   });
 });
@@ -85,7 +86,7 @@ test('a token whose name no header can hold is not made', async () => {
   const made = admin.admin.access.createToken('büro', { roles: ['caller'] });
   await expect(made).rejects.toMatchObject({
     code: 'INVALID_ARGUMENT',
-    message: expect.stringContaining('name: character 2 is U+00FC'),
+    message: mentioning('name', '2', 'U+00FC'),
   });
 });
 
@@ -180,8 +181,8 @@ test.each([
 });
 
 test.each([
-  ['with a line break inside', 'se\ncret', /character 3 is U\+000A/],
-  ['with a letter that no header holds', 'secr\u{1f600}et', /character 5 is U\+1F600/],
+  ['with a line break inside', 'se\ncret', /\b3\b.*U\+000A/],
+  ['with a letter that no header holds', 'secr\u{1f600}et', /\b5\b.*U\+1F600/],
 ])('a token %s is refused where it is given, and never shown', (_, token, reason) => {
   const attempt = () => connect(harness.address, { token });
   expect(attempt).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }));
@@ -199,31 +200,34 @@ const late = (async () => Promise.reject(new Error('later'))) as unknown as () =
 describe('A function that gives no token', () => {
   const hidden = 'rct_web.hidden';
   test.each([
-    ['throws', throwing(new Error(`no vault for ${hidden}`)), /no vault for •••/],
-    ['cannot parse its file', throwing(new SyntaxError(`"${hidden}" is not JSON`)), /cannot parse/],
-    ['is asynchronous and fails', late, /a promise/],
-    ['returns a number', wrong(5), /number/],
-    ['returns an object', wrong({ token: hidden }), /object/],
-    ['returns null', wrong(null), /null/],
-    ['returns what no header holds', () => `${hidden}\nx`, /U\+000A/],
-  ])('and %s fails calls with the reason, and the client goes on', async (_, bad, reason) => {
+    ['throws', throwing(new Error(`no vault for ${hidden}`))],
+    ['cannot parse its file', throwing(new SyntaxError(`"${hidden}" is not JSON`))],
+    ['is asynchronous and fails', late],
+    ['returns a number', wrong(5)],
+    ['returns an object', wrong({ token: hidden })],
+    ['returns null', wrong(null)],
+    ['returns what no header holds', () => `${hidden}\nx`],
+  ])('and %s fails calls with the reason, and the client goes on', async (_, bad) => {
     let token: () => string = bad;
     const said: unknown[] = [];
     const note = (...args: unknown[]) => void said.push(args);
     const logger = { debug: note, info: note, warn: note, error: note };
     await withToken({ token: () => token(), logger }, async (client) => {
       const calls = [client.services(), client.status(), client.session(), client.get('/config')];
+      const messages = new Set<string>();
       for (const failed of await Promise.allSettled(calls)) {
         const { reason: error } = failed as PromiseRejectedResult;
         expect(error).toMatchObject({ code: 'UNAUTHENTICATED', outcome: 'not-applied' });
-        expect(error.message).toMatch(reason);
+        messages.add(error.message.replace('UNAUTHENTICATED: ', ''));
       }
+      expect([...messages]).toMatchSnapshot();
+      expect([...messages].join()).not.toContain('hidden');
       token = () => caller;
       await expect.poll(() => client.services().catch(() => undefined)).toBeDefined();
       // A connection that lives needs no other token.
       token = bad;
       await client.status();
-      expect(inspect(said, { depth: 20 })).toMatch(reason);
+      expect(said.flat()).toEqual(expect.arrayContaining([...messages]));
       expect(inspect(said, { depth: 20 })).not.toContain('hidden');
     });
   });

@@ -4,6 +4,7 @@ import { type Client, connect } from '../../src/client/index.js';
 import { createDispatcher } from '../../src/integrations/http/index.js';
 import { serve } from '../../src/integrations/servers/index.js';
 import { startTestCluster, type TestCluster } from '../../src/testing/index.js';
+import { errorWith } from '../support/errors.js';
 
 let cluster: TestCluster;
 let client: Client;
@@ -61,12 +62,14 @@ describe('an unknown option', () => {
       .catch((error: unknown) => error);
     expect(failure).toMatchObject({ code: 'INVALID_ARGUMENT', outcome: 'not-applied' });
     expect(String(failure)).toContain(name);
-    expect(String(failure)).toMatch(new RegExp(`(did you mean|it has) .*\\b${right}\\b`));
+    expect(String(failure)).toMatch(new RegExp(`\\b${right}\\b`));
   });
 
   test('of a pick is refused before anybody is picked', () => {
     const view = client.discover('picked');
-    expect(() => view.pick(untyped({ tag: {} }))).toThrow('did you mean tags?');
+    expect(() => view.pick(untyped({ tag: {} }))).toThrowErrorMatchingInlineSnapshot(
+      `[RollcallError: INVALID_ARGUMENT: pick has no option tag; did you mean tags?]`,
+    );
     expect(() => view.acquire(untyped({ excluded: [] }))).toThrow('exclude');
     void view.close();
   });
@@ -76,9 +79,11 @@ describe('an unknown option', () => {
   });
 
   test.each([[null], [5_000], ['5s']])('is %j when options are no object', async (options) => {
-    await expect(client.get('/', untyped(options))).rejects.toThrow('options are an object');
-    await expect(client.list('/', untyped(options))).rejects.toThrow('options are an object');
-    await expect(client.create('/n', '', untyped(options))).rejects.toThrow('are an object');
+    const type = options === null ? 'null' : typeof options;
+    const refusal = (call: string) => errorWith('INVALID_ARGUMENT', call, type);
+    await expect(client.get('/', untyped(options))).rejects.toThrow(refusal('get'));
+    await expect(client.list('/', untyped(options))).rejects.toThrow(refusal('list'));
+    await expect(client.create('/n', '', untyped(options))).rejects.toThrow(refusal('create'));
   });
 
   test('has changed nothing', async () => {

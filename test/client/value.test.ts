@@ -118,5 +118,7 @@ test('ends with its client, and refuses what is no path', async () => {
   await own.close();
   expect(value.state).toBe('CLOSED');
   await expect(value.ready()).rejects.toMatchObject({ code: 'CLOSED' });
-  expect(() => client.value('config')).toThrow('path must start with /');
+  expect(() => client.value('config')).toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: INVALID_ARGUMENT: path must start with /]`,
+  );
 });

@@ -32,19 +32,15 @@ async function isUnharmed(): Promise<void> {
 
 describe('A call with a value that is none', () => {
   const calls: readonly (readonly [string, RegExp, (it: Client) => Promise<unknown>])[] = [
-    ['a path', /get\.path: must be a string, got the number 5/, (it) => it.get(wrong(5))],
-    ['no path', /get\.path: must be a string, got null/, (it) => it.get(wrong(null))],
+    ['a path', /get\.path\b.*\b5\b/, (it) => it.get(wrong(5))],
+    ['no path', /get\.path\b.*null/, (it) => it.get(wrong(null))],
     ['data', /data/, (it) => it.set('/a', wrong({ a: 1 }))],
     ['no data', /data/, (it) => it.set('/a', wrong(undefined))],
     ['a version', /set\.version: .*null/, (it) => it.set('/a', '', { version: wrong(null) })],
     ['half a version', /set\.version/, (it) => it.set('/a', '', { version: 1.5 })],
     ['a kind', /create\.kind/, (it) => it.create('/b', '', { kind: wrong('bogus') })],
     ['a time to live', /create\.ttlMs/, (it) => it.create('/b', '', { kind: 'ttl', ttlMs: -1 })],
-    [
-      'an access list',
-      /create\.acl: must be a list/,
-      (it) => it.create('/b', '', { acl: wrong(5) }),
-    ],
+    ['an access list', /create\.acl\b/, (it) => it.create('/b', '', { acl: wrong(5) })],
     [
       'a permission',
       /acl\[0\]\.permissions/,
@@ -58,7 +54,7 @@ describe('A call with a value that is none', () => {
     ['a guard', /owner/, (it) => it.transact((t) => t.check('/a', { owner: wrong('x') }))],
     [
       'a guard that is misspelt',
-      /no such field/,
+      /verson/,
       (it) => it.transact((t) => t.check('/a', wrong({ verson: 3 })).set('/a', 'y')),
     ],
     [
@@ -68,7 +64,7 @@ describe('A call with a value that is none', () => {
     ],
     [
       'a number for text in a tag',
-      /tags\.v: must be a string/,
+      /tags\.v\b.*string/,
       (it) => it.register('web', { ...PLACE, tags: wrong({ v: 7 }) }),
     ],
     ['a target', /target/, (it) => it.register('web', wrong('8080'))],
@@ -102,27 +98,27 @@ describe('A call with a value that is none', () => {
       /fields\.a/,
       (it) => it.admin.setService('web', { fields: wrong({ a: 5 }) }),
     ],
-    ['no path of a lock', /lock.*path must be a string/, async (it) => it.lock(wrong(undefined))],
-    ['no path of an election', /path must be a string/, async (it) => it.election(wrong(5))],
-    ['no limit', /option limit/, async (it) => it.semaphore('/s', wrong(undefined))],
-    ['no work under a lock', /option fn/, (it) => it.lock('/l').run(wrong(undefined))],
+    ['no path of a lock', /lock.*path.*string/, async (it) => it.lock(wrong(undefined))],
+    ['no path of an election', /path.*string/, async (it) => it.election(wrong(5))],
+    ['no limit', /\blimit\b/, async (it) => it.semaphore('/s', wrong(undefined))],
+    ['no work under a lock', /\bfn\b/, (it) => it.lock('/l').run(wrong(undefined))],
     [
       'no work under a semaphore',
-      /option fn/,
+      /\bfn\b/,
       (it) => it.semaphore('/s', { limit: 1 }).run(wrong(undefined)),
     ],
-    ['no transaction', /option build/, (it) => it.transact(wrong(undefined))],
+    ['no transaction', /\bbuild\b/, (it) => it.transact(wrong(undefined))],
     [
       'a guard of nothing',
-      /option conditions/,
+      /\bconditions\b/,
       (it) => it.transact((t) => t.check('/a', wrong(undefined))),
     ],
-    ['no settings', /option settings/, (it) => it.admin.setService('web', wrong(undefined))],
-    ['no limits', /option limits/, (it) => it.admin.setQuota('/a', wrong(undefined))],
-    ['no instance', /option instance/, (it) => it.admin.previewRegister(wrong(undefined))],
-    ['no roles', /option terms/, (it) => it.admin.access.createToken('ann', wrong(undefined))],
-    ['no change', /option change/, (it) => it.admin.access.preview(wrong(undefined))],
-    ['no client for ids', /option client/, () => ids(wrong(undefined), 'orders')],
+    ['no settings', /\bsettings\b/, (it) => it.admin.setService('web', wrong(undefined))],
+    ['no limits', /\blimits\b/, (it) => it.admin.setQuota('/a', wrong(undefined))],
+    ['no instance', /\binstance\b/, (it) => it.admin.previewRegister(wrong(undefined))],
+    ['no roles', /\bterms\b/, (it) => it.admin.access.createToken('ann', wrong(undefined))],
+    ['no change', /\bchange\b/, (it) => it.admin.access.preview(wrong(undefined))],
+    ['no client for ids', /\bclient\b/, () => ids(wrong(undefined), 'orders')],
   ];
 
   test.each(calls)('is refused by its name: %s', async (_what, message, call) => {

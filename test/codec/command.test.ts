@@ -14,6 +14,7 @@ import type { CommandBody, Envelope } from '../../src/types/command.js';
 import { asMemberId, asSessionId } from '../../src/types/ids.js';
 import { TRANSACTION_OPERATIONS_MAX } from '../../src/types/limits.js';
 import { FIRST_VERSION, KNOWN_VERSION } from '../../src/types/version.js';
+import { mentioning } from '../support/errors.js';
 import { entryBytes, versionOf } from '../tree/driver.js';
 import { anyBody } from './command-arbitraries.js';
 
@@ -274,8 +275,8 @@ describe('a body is turned away before it is proposed', () => {
       { ...register, service: 'a/b' },
     ];
     expect(bodies.map((body) => validateBody(body)?.message)).toEqual([
-      expect.stringContaining('id: longer than 255 bytes'),
-      expect.stringContaining('service: name must not contain /'),
+      mentioning('id:', '255'),
+      mentioning('service:', '/'),
     ]);
   });
 

@@ -7,29 +7,31 @@ const PLACE = { address: '10.0.0.1', protocol: 'http', basePath: '' };
 
 describe('an address', () => {
   test.each([
-    ['[::1]', /write .* without brackets: ::1$/],
-    ['[::1]:80', /without brackets: ::1$/],
-    ['127.0.0.1:80', /write the host alone: 127.0.0.1; the port/],
-    ['web.example:80', /write the host alone: web.example; the port/],
-    ['http://x', /write the host alone; the protocol/],
-    ['fe80::1%lo', /zone means nothing to others/],
-    ['fe80::1', /needs a zone/],
-    ['0.0.0.0', /every address/],
-    ['::', /every address/],
-    ['0:0:0:0:0:0:0:0', /every address/],
-    ['', /empty/],
-    ['a b', /write a host name/],
-    ['x'.repeat(254), /^address: a host name has 253 characters at most, not 254$/],
-    ['host/path', /write a host name/],
-    ['user@host', /write a host name/],
-    ['10.0.0', /no IPv4/],
-    ['10.0.0.256', /no IPv4/],
-    ['010.0.0.1', /no IPv4/],
-    ['1234', /no IPv4/],
-    [':::1', /write a host name/],
-    ['👋'.slice(0, 1), /write a host name/],
-  ])('%j is refused, and the text says what to write', (address, problem) => {
-    expect(placeProblem({ ...PLACE, address })).toMatch(problem);
+    '[::1]',
+    '[::1]:80',
+    '127.0.0.1:80',
+    'web.example:80',
+    'http://x',
+    'fe80::1%lo',
+    'fe80::1',
+    '0.0.0.0',
+    '::',
+    '0:0:0:0:0:0:0:0',
+    '',
+    'a b',
+    'x'.repeat(254),
+    'host/path',
+    'user@host',
+    '10.0.0',
+    '10.0.0.256',
+    '010.0.0.1',
+    '1234',
+    ':::1',
+    '👋'.slice(0, 1),
+  ])('%j is refused, and the text says what to write', (address) => {
+    const problem = placeProblem({ ...PLACE, address });
+    expect(problem).toBeDefined();
+    expect(problem).toMatchSnapshot();
   });
 
   test.each([
@@ -51,11 +53,13 @@ describe('an address', () => {
 });
 
 test.each([
-  [{ protocol: '' }, /protocol: it is empty; leave it out/],
-  [{ protocol: 'http://' }, /write its name alone/],
-  [{ protocol: '1x' }, /write its name alone/],
-  [{ basePath: '/a b' }, /write a path alone/],
-  [{ basePath: '/a?b=c' }, /write a path alone/],
-])('%j is refused', (wrong, problem) => {
-  expect(placeProblem({ ...PLACE, ...wrong })).toMatch(problem);
+  { protocol: '' },
+  { protocol: 'http://' },
+  { protocol: '1x' },
+  { basePath: '/a b' },
+  { basePath: '/a?b=c' },
+])('%j is refused', (wrong) => {
+  const problem = placeProblem({ ...PLACE, ...wrong });
+  expect(problem).toBeDefined();
+  expect(problem).toMatchSnapshot();
 });

@@ -3,6 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeSettings, encodeSettings, settingsProblem } from '../../src/codec/settings.js';
 import { NO_SETTINGS, SERVICE_POLICIES, type ServiceSettings } from '../../src/types/settings.js';
+import { mentioning } from '../support/errors.js';
 
 const json = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
 const some: ServiceSettings = { policy: 'p2c', minimumHealthy: 50, fields: { 'x-team': 'search' } };
@@ -60,45 +61,45 @@ describe('settings', () => {
 
 describe('settings are turned away before they are proposed', () => {
   const many = Object.fromEntries(Array.from({ length: 257 }, (_, i) => [`x-${i}`, '']));
-  const rows: [string, Partial<ServiceSettings>, string][] = [
-    ['more than all must be healthy', { minimumHealthy: 101 }, 'minimum healthy'],
-    ['less than none must be', { minimumHealthy: -1 }, 'minimum healthy'],
-    ['part of a per cent', { minimumHealthy: 0.5 }, 'minimum healthy'],
-    ['a policy as long as a text', { policy: 'x'.repeat(256) }, 'policy'],
-    ['a field without a name', { fields: { '': 'x' } }, 'cannot be used as the name'],
+  // The last column is data that the message must contain; the snapshot has the whole text.
+  // The prefix "too large" is not prose: the API derives the code TOO_LARGE from it.
+  const rows: [string, Partial<ServiceSettings>, string[]][] = [
+    ['more than all must be healthy', { minimumHealthy: 101 }, ['100']],
+    ['less than none must be', { minimumHealthy: -1 }, ['100']],
+    ['part of a per cent', { minimumHealthy: 0.5 }, ['100']],
+    ['a policy as long as a text', { policy: 'x'.repeat(256) }, ['policy']],
+    ['a field without a name', { fields: { '': 'x' } }, ['""']],
     [
       'a field that would be a prototype',
       { fields: Object.fromEntries([['__proto__', 'x']]) },
-      '__proto__',
+      ['__proto__'],
     ],
-    ['a policy that is misspelt', { policy: 'rund-robin' }, 'did you mean round-robin'],
-    ['a policy that nobody has', { policy: 'magic' }, 'one of p2c, p2c-ewma'],
-    [
-      'a field that is misspelt',
-      { fields: { 'breaker.openMS': '5' } },
-      'did you mean breaker.openMs',
-    ],
-    ['a field of nobody', { fields: { owner: 'ann' } }, 'begins with x-, as x-owner'],
-    ['a number out of its range', { fields: { panicPercent: '101' } }, 'from 0 to 100, not "101"'],
-    ['no number', { fields: { 'retry.attemptsMax': '' } }, 'a number from 1 to 10'],
-    ['instances that cannot be counted', { fields: { expected: '2.5' } }, 'a whole number from 1'],
-    ['part of an instance', { fields: { subset: '2.5' } }, 'a whole number from 0'],
+    ['a policy that is misspelt', { policy: 'rund-robin' }, ['round-robin']],
+    ['a policy that nobody has', { policy: 'magic' }, ['p2c, p2c-ewma']],
+    ['a field that is misspelt', { fields: { 'breaker.openMS': '5' } }, ['breaker.openMs']],
+    ['a field of nobody', { fields: { owner: 'ann' } }, ['x-owner']],
+    ['a number out of its range', { fields: { panicPercent: '101' } }, ['100', '101']],
+    ['no number', { fields: { 'retry.attemptsMax': '' } }, ['retry.attemptsMax', '10']],
+    ['instances that cannot be counted', { fields: { expected: '2.5' } }, ['expected', '2.5']],
+    ['part of an instance', { fields: { subset: '2.5' } }, ['subset', '2.5']],
     [
       'a subset for callers that all have to know all',
       { policy: 'ring-hash', fields: { subset: '20' } },
-      'policy ring-hash needs all instances',
+      ['ring-hash', 'subset'],
     ],
-    ['no switch', { fields: { ejection: 'no' } }, 'on or off'],
-    ['no failover', { fields: { failover: 'a,,b' } }, 'place, off, or'],
-    ['more fields than a person reads', { fields: many }, 'too large'],
+    ['no switch', { fields: { ejection: 'no' } }, ['ejection', 'off']],
+    ['no failover', { fields: { failover: 'a,,b' } }, ['failover', 'place', 'off']],
+    ['more fields than a person reads', { fields: many }, ['too large', '256']],
     [
       'more bytes than subscribers should be sent',
       { fields: { 'x-a': 'x'.repeat(65_536) } },
-      'too large',
+      ['too large', '65536'],
     ],
   ];
-  it.each(rows)('%s', (_, change, problem) => {
-    expect(settingsProblem({ ...some, ...change })).toContain(problem);
+  it.each(rows)('%s', (_, change, data) => {
+    const problem = settingsProblem({ ...some, ...change });
+    expect(problem).toEqual(mentioning(...data));
+    expect(problem).toMatchSnapshot();
   });
 
   it('and good ones are not', () => {

@@ -66,9 +66,11 @@ test('a key has one shard, by its name, by a range or by a hash, and rules that 
   ]);
   const spread = Array.from({ length: 400 }, (_, i) => shardOf(mixed, i));
   expect(new Set(spread)).toEqual(new Set(shardsOf(mixed).slice(3)));
-  expect(() => checked({ ranges: ranges.toReversed(), slots: 4 })).toThrow(
-    '"b" overlaps the one before',
+  expect(() =>
+    checked({ ranges: ranges.toReversed(), slots: 4 }),
+  ).toThrowErrorMatchingInlineSnapshot(`[Error: the range from "b" overlaps the one before it]`);
+  expect(() => checked({ ranges })).toThrowErrorMatchingInlineSnapshot(
+    `[Error: keys before "b" have no shard: add slots, or a range from ""]`,
   );
-  expect(() => checked({ ranges })).toThrow('keys before "b" have no shard');
   expect(() => checked({})).toThrow(/slots/);
 });

@@ -6,7 +6,7 @@ const notEmpty = (detail: string) =>
   refusalText({ type: 'refused', code: 'NOT_EMPTY', position: 0, detail });
 
 test('a node with children and a namespace with clients are each told in their own words', () => {
-  expect(notEmpty('/a')).toBe('/a has children: delete them first');
+  expect(notEmpty('/a')).toMatchInlineSnapshot(`"/a has children: delete them first"`);
   const inUse = 'namespace staging has 2 sessions: stop its clients first';
   expect(notEmpty(inUse)).toBe(inUse);
 });

@@ -44,17 +44,27 @@ describe('decoding hostile bytes', () => {
   it('refuses a string that reaches past its message into the next one', () => {
     const inner = Buffer.from([0x0a, 0x05, 0x61, 0x62]);
     const outer = Buffer.concat([Buffer.from([0x0a, inner.length]), inner, Buffer.from('cdefgh')]);
-    expect(() => codec('GetResponse').decode(outer)).toThrow('past its message');
+    expect(() => codec('GetResponse').decode(outer)).toThrowErrorMatchingInlineSnapshot(
+      `[RangeError: a length of 5 reaches past its message]`,
+    );
   });
 
   it('refuses a known field of another wire type instead of reading it as something else', () => {
     const decode = (name: keyof Messages, ...bytes: number[]) =>
       codec(name).decode(Uint8Array.from(bytes));
     // protobufjs alone would take the number for the length of a text: the path "/ab".
-    expect(() => decode('GetRequest', 0x08, 3, 0x2f, 0x61, 0x62)).toThrow('wire type');
-    expect(() => decode('GetRequest', 0x18, 0x00, 0x12, 0x00)).toThrow('number was sent as text');
-    expect(() => decode('GetResponse', 0x08, 0x00)).toThrow('wire type');
-    expect(() => decode('GetRequest', 0x00, 0x01)).toThrow('field 0');
+    expect(() =>
+      decode('GetRequest', 0x08, 3, 0x2f, 0x61, 0x62),
+    ).toThrowErrorMatchingInlineSnapshot(`[RangeError: field 1 came as wire type 0]`);
+    expect(() => decode('GetRequest', 0x18, 0x00, 0x12, 0x00)).toThrowErrorMatchingInlineSnapshot(
+      `[RangeError: a number was sent as text]`,
+    );
+    expect(() => decode('GetResponse', 0x08, 0x00)).toThrowErrorMatchingInlineSnapshot(
+      `[RangeError: field 1 came as wire type 0]`,
+    );
+    expect(() => decode('GetRequest', 0x00, 0x01)).toThrowErrorMatchingInlineSnapshot(
+      `[RangeError: field 0 at 1]`,
+    );
     expect(decode('InstanceFilter', 0x1a, 2, 1, 2)).toMatchObject({ states: [1, 2] });
     expect(decode('InstanceFilter', 0x18, 1, 0x18, 2)).toMatchObject({ states: [1, 2] });
   });
@@ -64,7 +74,9 @@ describe('decoding hostile bytes', () => {
     expect(codec('ExamineResponse').decode(bytes).writesMs).toEqual([0.5, 12.25]);
     const half = Buffer.from(bytes.subarray(0, bytes.length - 4));
     half[half.indexOf(16)] = 12;
-    expect(() => codec('ExamineResponse').decode(half)).toThrow('past its message');
+    expect(() => codec('ExamineResponse').decode(half)).toThrowErrorMatchingInlineSnapshot(
+      `[RangeError: a number reaches past its message]`,
+    );
   });
 
   it('refuses what does not fit 32 bits instead of cutting it', () => {

@@ -6,6 +6,7 @@ import { beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import { createSeededRandom } from '../../src/testing/cluster.js';
 import { startTestCluster, type TestCluster } from '../../src/testing/index.js';
+import { errorWith, mentioning } from '../support/errors.js';
 
 /** What it is for: an application starts one a test. */
 const START_MS_MAX = 1_000;
@@ -137,19 +138,21 @@ test('it closes although a client has closed its connection by half, and never t
 
 test('wrong names and numbers are refused with what is there', async () => {
   const cluster = await start({ members: 1 });
-  const unknown = { code: 'INVALID_ARGUMENT', message: expect.stringContaining('there is r1') };
+  const unknown = { code: 'INVALID_ARGUMENT', message: mentioning('r1') };
   expect(() => cluster.pause('r2')).toThrow(expect.objectContaining(unknown));
   expect(() => cluster.resume('R1')).toThrow(expect.objectContaining(unknown));
   expect(() => cluster.isolate('')).toThrow(expect.objectContaining(unknown));
   expect(() => cluster.partition(['r1'], ['r9'])).toThrow(expect.objectContaining(unknown));
   await expect(cluster.kill('r7')).rejects.toMatchObject(unknown);
   await expect(cluster.restart('r7')).rejects.toMatchObject(unknown);
-  expect(() => cluster.partition(['r1'], ['r1'])).toThrow('r1 cannot be on both sides');
+  expect(() => cluster.partition(['r1'], ['r1'])).toThrow(errorWith('INVALID_ARGUMENT', 'r1'));
   await cluster.kill('r1');
-  expect(() => cluster.pause('r1')).toThrow('r1 was killed: restart it first');
+  expect(() => cluster.pause('r1')).toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: INVALID_ARGUMENT: r1 was killed: restart it first]`,
+  );
   await expect(startTestCluster({ members: 2 as 3 })).rejects.toMatchObject({
     code: 'INVALID_ARGUMENT',
-    message: expect.stringContaining('members must be 1, 3 or 5'),
+    message: mentioning('members', '1', '3', '5'),
   });
   await cluster.close();
   expect(() => cluster.connect()).toThrow(expect.objectContaining({ code: 'CLOSED' }));

@@ -31,7 +31,9 @@ describe('a closed breaker', () => {
     target.end('ok', 0, 0);
     fail(target, 2, 0);
     expect(target.state).toBe('CLOSED');
-    expect(target.end('error', 0, 0)).toEqual({ state: 'OPEN', reason: '3 failures in a row' });
+    const change = target.end('error', 0, 0);
+    expect(change?.state).toBe('OPEN');
+    expect(change?.reason).toMatchInlineSnapshot(`"3 failures in a row"`);
     expect(target.begin(0)).toBe(false);
   });
 
@@ -40,7 +42,8 @@ describe('a closed breaker', () => {
     for (let i = 0; i < 10; i++) target.end('ok', 0, i);
     for (let i = 0; i < 9; i++) expect(target.end('error', 0, i)).toBeUndefined();
     const change = target.end('error', 0, 20);
-    expect(change).toEqual({ state: 'OPEN', reason: '50 % of 20 calls failed' });
+    expect(change?.state).toBe('OPEN');
+    expect(change?.reason).toMatchInlineSnapshot(`"50 % of 20 calls failed"`);
   });
 
   test('takes no account of what is older than its window', () => {
@@ -54,7 +57,9 @@ describe('a closed breaker', () => {
     const target = breaker({ slowMs: 100, slowPercent: 80, callsMin: 10 });
     for (let i = 0; i < 2; i++) target.end('ok', 99, 200);
     for (let i = 0; i < 7; i++) expect(target.end('ok', 100, 200)).toBeUndefined();
-    expect(target.end('ok', 100, 200)?.reason).toBe('80 % of 10 calls were slow');
+    expect(target.end('ok', 100, 200)?.reason).toMatchInlineSnapshot(
+      `"80 % of 10 calls were slow"`,
+    );
     const patient = breaker({ callsMin: 1 });
     expect(patient.end('ok', 1e9, 1e9)).toBeUndefined();
   });

@@ -31,7 +31,7 @@ describe('ejection', () => {
     fail(tracks[0]!, 4, 0);
     ejections.end(tracks[0]!, false, 0);
     expect(fail(tracks[0]!, 4, 0).every((reason) => reason === undefined)).toBe(true);
-    expect(ejections.end(tracks[0]!, true, 0)).toBe('5 errors in a row');
+    expect(ejections.end(tracks[0]!, true, 0)).toMatchInlineSnapshot(`"5 errors in a row"`);
     expect([tracks[0]!.isOut, tracks[0]!.outUntilMs]).toEqual([true, 30_000]);
   });
 
@@ -97,7 +97,7 @@ describe('ejection', () => {
     fail(tracks[0]!, 5, 0);
     expect(fail(tracks[1]!, 50, 0).every((reason) => reason === undefined)).toBe(true);
     ejections.readmitDue(30_000);
-    expect(ejections.end(tracks[1]!, true, 30_000)).toBe('51 errors in a row');
+    expect(ejections.end(tracks[1]!, true, 30_000)).toMatchInlineSnapshot(`"51 errors in a row"`);
   });
 
   test('is of those that are UP, and only they take a place', () => {

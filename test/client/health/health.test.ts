@@ -39,10 +39,16 @@ describe('an ejected instance', () => {
     health.pass(31_000);
     expect(health.isUsable('i3')).toBe(true);
     expect(health.version).toBeGreaterThan(out);
-    expect(told.map(({ id, type, reason }) => [id, type, reason])).toEqual([
-      ['i3', 'ejected', '5 errors in a row'],
-      ['i3', 'readmitted', 'its time is up'],
+    expect(told.map(({ id, type }) => [id, type])).toEqual([
+      ['i3', 'ejected'],
+      ['i3', 'readmitted'],
     ]);
+    expect(told.map(({ reason }) => reason)).toMatchInlineSnapshot(`
+      [
+        "5 errors in a row",
+        "its time is up",
+      ]
+    `);
     expect(health.nextDueMs()).toBe(Infinity);
   });
 
@@ -70,10 +76,12 @@ describe('an ejected instance', () => {
     expect([health.isUsable('i0'), health.isUsable('i1')]).toEqual([true, false]);
     health.retain(list.slice(1, 2), 3);
     expect(health.isUsable('i1')).toBe(true);
-    expect(told.slice(2).map(({ reason }) => reason)).toEqual([
-      'too few are left',
-      'too few are left',
-    ]);
+    expect(told.slice(2).map(({ reason }) => reason)).toMatchInlineSnapshot(`
+      [
+        "too few are left",
+        "too few are left",
+      ]
+    `);
   });
 
   test('is never the only one that is UP', () => {
@@ -93,7 +101,9 @@ describe('an ejected instance', () => {
     expect(health.nextDueMs()).toBe(10_050);
     health.pass(10_050);
     expect(told[0]).toMatchObject({ id: 'i7', type: 'ejected' });
-    expect(told[0]!.reason).toMatch(/^50 % of 100 calls succeeded/);
+    expect(told[0]!.reason).toMatchInlineSnapshot(
+      `"50 % of 100 calls succeeded, less than 66.5 %"`,
+    );
   });
 });
 

@@ -28,18 +28,10 @@ test('the outer place is on the roll, in the URL and in the id', async () => {
 
 test('what is no place is refused, with what to write', async () => {
   const client = await setUp();
-  const rows = [
-    ['web', 'HOST:PORT'],
-    ['web:0', 'from 1 to 65535'],
-    [70_000, 'from 1 to 65535'],
-    ['2001:db8::1:80', 'in brackets'],
-    ['http://web:80', 'host alone'],
-    [':80', 'empty'],
-    ['0.0.0.0:80', 'every address'],
-  ] as const;
-  for (const [advertise, text] of rows) {
+  const invalid = ['web', 'web:0', 70_000, '2001:db8::1:80', 'http://web:80', ':80', '0.0.0.0:80'];
+  for (const advertise of invalid) {
     const refused = client.register('s', { port: 8080 }, { advertise });
     await expect(refused).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
-    await expect(refused).rejects.toThrow(text);
+    await expect(refused).rejects.toThrowErrorMatchingSnapshot(String(advertise));
   }
 });

@@ -1,6 +1,7 @@
 /** Which address others are told, by what the server listens on and where the members are. */
 import { describe, expect, test } from 'vitest';
 import { choose, type Surroundings } from '../../../src/client/discovery/place/whereabouts.js';
+import { mentioning } from '../../support/errors.js';
 
 const NOBODY: Surroundings = { routes: [], elsewhere: [], own: [] };
 const AWAY = { member: '10.0.0.2:8655', from: '10.0.0.1' };
@@ -44,7 +45,7 @@ describe('a server that listens everywhere', () => {
 
   test('is refused where this machine has nothing to offer', () => {
     const given = around({ routes: [AWAY_6], elsewhere: [AWAY_6.member], own: ['fd00::1'] });
-    expect(choose('0.0.0.0', given)).toMatchObject({ problem: expect.stringMatching(/no IPv4/) });
+    expect(choose('0.0.0.0', given)).toMatchObject({ problem: mentioning('IPv4') });
   });
 });
 
@@ -57,7 +58,7 @@ test('a server that listens on one address has that one', () => {
 test('a server on loopback alone is for a cluster that is here as a whole', () => {
   expect(choose('127.0.0.1', around({ routes: [HERE] }))).toMatchObject({ address: '127.0.0.1' });
   const refused = {
-    problem: expect.stringMatching(/10.0.0.2:8655 runs on another machine: listen on 0.0.0.0/),
+    problem: mentioning('10.0.0.2:8655', '0.0.0.0'),
   };
   expect(choose('127.0.0.1', around({ routes: [HERE, AWAY], elsewhere }))).toEqual(refused);
   expect(choose('::1', around({ elsewhere }))).toEqual(refused);

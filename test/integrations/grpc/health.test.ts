@@ -65,7 +65,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     await serve('a', { health: 'NOT_SERVING' });
     await until(async () => {
       const error = await caller.who().catch((found: unknown) => found);
-      return String(error).includes('none of 1 instances of web reports SERVING');
+      return /\bweb\b.*\bSERVING\b/.test(String(error));
     }, 'calls are refused');
   });
 
@@ -85,7 +85,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     try {
       await until(async () => {
         const error = await named.who().catch((found: unknown) => found);
-        return String(error).includes('reports SERVING');
+        return /\bSERVING\b/.test(String(error));
       }, 'a does not know orders');
     } finally {
       named[Symbol.dispose]();

@@ -1,4 +1,6 @@
 /** The view's own balancing under channels of both generations of grpc-js: who is left out, and what is told. */
+
+import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Client, ClientDescription } from '../../../src/client/index.js';
 import { installResolver, type ResolverOptions } from '../../../src/integrations/grpc/index.js';
@@ -149,8 +151,9 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     installResolver(client, { grpc, pick: () => ({ role: 'nobody' }), scheme: 'odd' });
     const odd = createCaller(grpc, 'odd:///web');
     callers.push(odd);
-    const details = expect.stringContaining('none of 2 known instances can be used');
-    await expect(odd.who()).rejects.toMatchObject({ code: UNAVAILABLE, details });
+    const failure = await odd.who().catch((error: unknown) => error);
+    expect(failure).toMatchObject({ code: UNAVAILABLE });
+    expect((failure as ServiceError).details).toMatchSnapshot();
   });
 
   test('a function of the caller that throws fails its call, and no other', async () => {
@@ -207,9 +210,9 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     const held = [caller.who(), caller.who()];
     await until(() => server.held === 2, 'both are under way');
     expect(view().instances[0]!.active).toBe(2);
-    const details = expect.stringContaining('has reached its limit of requests');
-    const late = caller.who({ waitForReady: true });
-    await expect(late).rejects.toMatchObject({ code: UNAVAILABLE, details });
+    const failure = await caller.who({ waitForReady: true }).catch((error: unknown) => error);
+    expect(failure).toMatchObject({ code: UNAVAILABLE });
+    expect((failure as ServiceError).details).toMatchSnapshot();
     server.letGo();
     expect(await Promise.all(held)).toEqual(['a', 'a']);
     expect(view().instances[0]!.active).toBe(0);

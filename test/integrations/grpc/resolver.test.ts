@@ -1,9 +1,12 @@
 /** `rollcall:///service` as channels of both generations of grpc-js see it, over a real cluster. */
+
+import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
 import { installResolver } from '../../../src/integrations/grpc/index.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { until } from '../../support/drill.js';
+import { mentioning } from '../../support/errors.js';
 import {
   type Caller,
   createCaller,
@@ -126,18 +129,16 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     const caller = call();
     await caller.who();
     await registration.close();
-    await until(async () => {
-      const failure = await caller.who().then(
-        () => undefined,
-        (error: Error) => error,
-      );
-      if (failure === undefined) return false;
-      expect(failure).toMatchObject({
-        code: UNAVAILABLE,
-        details: expect.stringContaining('no instance of web is registered'),
-      });
-      return true;
-    }, 'the channel is unavailable');
+    const failure = await until(
+      () =>
+        caller.who().then(
+          () => undefined,
+          (error: ServiceError) => error,
+        ),
+      'the channel is unavailable',
+    );
+    expect(failure).toMatchObject({ code: UNAVAILABLE, details: mentioning('web') });
+    expect(failure.details).toMatchSnapshot();
     await serve('b');
     expect(await caller.who({ waitForReady: true })).toBe('b');
   });
@@ -147,7 +148,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     await registration.setState('STARTING');
     await expect(call().who()).rejects.toMatchObject({
       code: UNAVAILABLE,
-      details: expect.stringContaining('none of 1 instances of web is UP'),
+      details: mentioning('1', 'web', 'UP'),
     });
   });
 

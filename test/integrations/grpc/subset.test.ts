@@ -1,10 +1,12 @@
 /** Callers that use a part of a service: to whom channels of both generations of grpc-js keep connections, and who stands in. */
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Client, Discovery, Registration } from '../../../src/client/index.js';
 import { installResolver, type ResolverOptions } from '../../../src/integrations/grpc/index.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { until } from '../../support/drill.js';
+import { errorWith } from '../../support/errors.js';
 import { createCaller, GENERATIONS, startServer } from './support.js';
 
 /** A server behind a port that counts its connections, and can refuse them. */
@@ -151,8 +153,9 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     server.hold();
     const held = [caller.who(), caller.who()];
     await until(() => server.held === 2, 'both are under way');
-    const details = expect.stringContaining('has reached its limit of requests');
-    await expect(caller.who()).rejects.toMatchObject({ code: 14, details });
+    const failure = await caller.who().catch((error: unknown) => error);
+    expect(failure).toMatchObject({ code: 14 });
+    expect((failure as ServiceError).details).toMatchSnapshot();
     server.letGo();
     await Promise.all(held);
   });
@@ -182,6 +185,8 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     const pick = () => ({ tags: {} });
     const client = cluster.connect();
     const both = { grpc, balancing: { subset: 2 }, pick };
-    expect(() => installResolver(client, both)).toThrow(/INVALID_ARGUMENT.*subset and pick/);
+    expect(() => installResolver(client, both)).toThrow(
+      errorWith('INVALID_ARGUMENT', 'subset', 'pick'),
+    );
   });
 });

@@ -11,6 +11,7 @@ import {
 } from '../../../src/integrations/http/index.js';
 import { DISPATCHER_SERVICES_MAX } from '../../../src/types/client-limits.js';
 import { until } from '../../support/drill.js';
+import { errorWith } from '../../support/errors.js';
 import { ask, listenTo, spread, startServer, World } from './support.js';
 
 let world: World;
@@ -89,7 +90,7 @@ describe('picking', () => {
 
   test('a dispatcher of one service refuses another', async () => {
     const asked = ask(dispatcherOf(), { origin: 'http://api.rollcall' });
-    await expect(asked).rejects.toThrow('it is for web, not for api');
+    await expect(asked).rejects.toThrow(errorWith('UND_ERR_INVALID_ARG', 'web', 'api'));
   });
 
   test('a service without instances fails at once with NO_INSTANCE', async () => {

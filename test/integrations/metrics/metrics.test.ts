@@ -6,6 +6,7 @@ import type { Client, DiscoverOptions, Discovery } from '../../../src/client/ind
 import { instrument } from '../../../src/integrations/metrics/index.js';
 import { TABLE } from '../../../src/integrations/metrics/instrument.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { errorWith } from '../../support/errors.js';
 
 let cluster: TestCluster;
 let client: Client;
@@ -184,7 +185,9 @@ describe('a registry', () => {
     const first = await view(['a']);
     const second = client.discover(first.service);
     instrument(first, { registry });
-    expect(() => instrument(second, { registry })).toThrow(/instrumented already/);
+    expect(() => instrument(second, { registry })).toThrow(
+      errorWith('INVALID_ARGUMENT', first.service),
+    );
     instrument(second, { registry, prefix: 'batch' });
     expect(await registry.metrics()).toContain(`batch_panic{service="${first.service}"} 0`);
     await first.close();
@@ -223,7 +226,7 @@ describe('a registry', () => {
     const name = 'rollcall_client_panic';
     new Counter({ name, help: 'Somebody else.', registers: [registry] });
     const discovery = await view(['a']);
-    expect(() => instrument(discovery, { registry })).toThrow(/another metric named/);
+    expect(() => instrument(discovery, { registry })).toThrow(errorWith('INVALID_ARGUMENT', name));
     expect(registry.getMetricsAsArray()).toHaveLength(1);
   });
 

@@ -9,6 +9,7 @@ import { Hono } from 'hono';
 import { afterAll, describe, expect, test } from 'vitest';
 import { type App, type ExpressLike, serve } from '../../../src/integrations/servers/index.js';
 import { createAuthority } from '../../support/certificates.js';
+import { errorWith } from '../../support/errors.js';
 import { CALM, follow, useStage } from './setup.js';
 
 const stage = useStage();
@@ -144,7 +145,9 @@ test('hooks that fail tell whoever stops it, when all is done', async () => {
 test('what listens already is taken as it is, and asked for no other place', async () => {
   const server = createServer((_, response) => response.end('hello')).listen(0, '127.0.0.1');
   await once(server, 'listening');
-  await expect(stage.serve('there', server, { port: 1 })).rejects.toThrow(/listens on .* already/);
+  await expect(stage.serve('there', server, { port: 1 })).rejects.toThrow(
+    errorWith('INVALID_ARGUMENT', '127.0.0.1'),
+  );
   const served = await stage.serve('there', server);
   expect(await (await fetch(served.url)).text()).toBe('hello');
   const app = Fastify();

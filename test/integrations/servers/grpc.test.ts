@@ -13,6 +13,7 @@ import {
 import { service as healthService } from 'grpc-health-check';
 import * as older from 'grpc-js-1.13';
 import { expect, onTestFinished, test } from 'vitest';
+import { errorWith } from '../../support/errors.js';
 import { follow, useStage } from './setup.js';
 
 const stage = useStage();
@@ -165,7 +166,9 @@ test('a server of another copy of grpc-js brings its credentials, and a failed s
     echo: ({ request }: { request: string }, done: older.sendUnaryData<string>) =>
       done(null, request),
   });
-  await expect(stage.serve('older', server)).rejects.toThrow('option credentials');
+  await expect(stage.serve('older', server)).rejects.toThrow(
+    errorWith('INVALID_ARGUMENT', 'credentials'),
+  );
   const credentials = older.ServerCredentials.createInsecure();
   const served = await stage.serve('older', server, { credentials });
   expect(await ask(served.url, 'a')).toBe('a');

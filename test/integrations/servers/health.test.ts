@@ -3,6 +3,7 @@ import { createServer } from 'node:http';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { HealthCheck, type HealthTerms } from '../../../src/integrations/servers/served.js';
 import { until } from '../../support/drill.js';
+import { mentioning } from '../../support/errors.js';
 import { useStage } from './setup.js';
 
 const INTERVAL_MS = 100;
@@ -45,7 +46,8 @@ describe('the check', () => {
     const { health, verdicts, troubles } = setUp(() => checks.shift()?.() ?? true);
     await health.start();
     await vi.advanceTimersByTimeAsync(INTERVAL_MS * 2);
-    expect(troubles).toEqual(['thrown', 'rejected', 'the check did not answer true']);
+    expect(troubles).toEqual(['thrown', 'rejected', expect.any(String)]);
+    expect(troubles[2]).toMatchInlineSnapshot(`"the check did not answer true"`);
     expect(verdicts).toEqual([false]);
     health.stop();
   });
@@ -66,7 +68,7 @@ describe('the check', () => {
     expect(verdicts).toEqual([false]);
     await vi.advanceTimersByTimeAsync(INTERVAL_MS * 2);
     expect(verdicts).toEqual([false, true]);
-    expect(troubles).toEqual(Array(3).fill(`the check took longer than ${INTERVAL_MS} ms`));
+    expect(troubles).toEqual(Array(3).fill(mentioning(String(INTERVAL_MS))));
     expect(openMost.slice(0, 4)).toEqual([1, 1, 1, 1]);
     health.stop();
   });

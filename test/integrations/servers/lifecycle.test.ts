@@ -10,6 +10,7 @@ import { type App, serve } from '../../../src/integrations/servers/index.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 import type { StatedFields } from '../../../src/types/instance.js';
 import { until } from '../../support/drill.js';
+import { errorWith } from '../../support/errors.js';
 import { CALM, useStage } from './setup.js';
 
 const stage = useStage();
@@ -50,7 +51,7 @@ describe('a cluster out of reach', () => {
     const { client } = await unreachable();
     const server = hello();
     const options = { ...CALM, requireRegistration: true };
-    await expect(serve(client, 'web', server, options)).rejects.toThrow('UNAVAILABLE');
+    await expect(serve(client, 'web', server, options)).rejects.toThrow(errorWith('UNAVAILABLE'));
     expect(server.listening).toBe(false);
   });
 
@@ -58,7 +59,7 @@ describe('a cluster out of reach', () => {
     const { cluster, client } = await unreachable();
     const served = await serve(client, 'web', hello(), CALM);
     await served.stop();
-    await expect(served.registered).rejects.toThrow('CLOSED');
+    await expect(served.registered).rejects.toThrow(errorWith('CLOSED'));
     await cluster.restart('r1');
     const other = await cluster.connect().ready();
     expect(await hasInstances(other, 'web')).toBe(false);
@@ -99,7 +100,9 @@ describe('a refusal', () => {
     const holder = stage.cluster.connect();
     await holder.register('taken', { port: 1 }, { id: 'one' });
     const server = hello();
-    await expect(stage.serve('taken', server, { id: 'one' })).rejects.toThrow('ID_IN_USE');
+    await expect(stage.serve('taken', server, { id: 'one' })).rejects.toThrow(
+      errorWith('ID_IN_USE'),
+    );
     expect(server.listening).toBe(false);
   });
 
@@ -188,7 +191,7 @@ describe('what cannot be served is told apart', () => {
     [{ port: -1 }, 'port'],
     [{ port: 65_536 }, 'port'],
     [{ port: Number.NaN }, 'port'],
-    [{ host: '/tmp/web.sock' }, 'unix socket'],
+    [{ host: '/tmp/web.sock' }, 'host'],
     [{ health: true }, 'health'],
     [{ healthIntervalMs: 0 }, 'healthIntervalMs'],
     [{ healthFailures: 0 }, 'healthFailures'],
@@ -201,7 +204,9 @@ describe('what cannot be served is told apart', () => {
     [{ healthNames: 'Echo' }, 'healthNames'],
   ])('%o', async (options, word) => {
     const server = hello();
-    await expect(stage.serve('none', server, options as object)).rejects.toThrow(word);
+    await expect(stage.serve('none', server, options as object)).rejects.toThrow(
+      errorWith('INVALID_ARGUMENT', word),
+    );
     expect(server.listening).toBe(false);
   });
 
@@ -210,8 +215,12 @@ describe('what cannot be served is told apart', () => {
     const server = hello().listen(path);
     onTestFinished(() => void server.close());
     await until(() => server.listening, 'listening');
-    await expect(stage.serve('none', server)).rejects.toThrow('unix socket');
-    await expect(stage.client.register('none', server)).rejects.toThrow('unix socket');
+    await expect(stage.serve('none', server)).rejects.toThrowErrorMatchingInlineSnapshot(
+      `[RollcallError: INVALID_ARGUMENT: the server does not listen on a port: callers cannot reach a unix socket]`,
+    );
+    await expect(stage.client.register('none', server)).rejects.toThrowErrorMatchingInlineSnapshot(
+      `[RollcallError: INVALID_ARGUMENT: the server does not listen on a port: callers cannot reach a unix socket]`,
+    );
   });
 
   test('a port that is taken, and a name of a service that is none', async () => {
@@ -219,7 +228,7 @@ describe('what cannot be served is told apart', () => {
     const port = Number(new URL(first.url).port);
     await expect(stage.serve('second', hello(), { port })).rejects.toThrow('EADDRINUSE');
     const server = hello();
-    await expect(stage.serve('a/b', server)).rejects.toThrow('INVALID_ARGUMENT');
+    await expect(stage.serve('a/b', server)).rejects.toThrow(errorWith('INVALID_ARGUMENT'));
     expect(server.listening).toBe(false);
   });
 });
