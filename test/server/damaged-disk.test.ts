@@ -10,7 +10,16 @@ import type { DoorOpener } from '../../src/server/door.js';
 import { type MemberConfig, type RunningMember, startMember } from '../../src/server/main.js';
 import { createLevelDatabases } from '../../src/storage/level-state-database.js';
 import { divergeState } from '../support/diverge.js';
-import { type Cluster, coreOf, startCluster, stopFollower, until, write } from './real-members.js';
+import { redact } from '../support/redact.js';
+import {
+  type Cluster,
+  coreOf,
+  countLogged,
+  startCluster,
+  stopFollower,
+  until,
+  write,
+} from './real-members.js';
 
 const cleanups: (() => Promise<unknown>)[] = [];
 
@@ -73,13 +82,15 @@ test('a state in which one row and the digest beside it were changed together', 
   const other = [...cluster.running.values()].find((one) => one !== member)!;
   expect(ownData()).not.toEqual(coreOf(other).tree.get(path)!.data);
 
-  const { said } = cluster;
-  const isSaid = (text: string) => said.some((line) => line.startsWith(`${config.name}: ${text}`));
-  await until(() => isSaid('fenced: the state differs'));
+  await until(() => countLogged(cluster, config.name, 'member.fenced') > 0);
+  const fenced = cluster.said.find(({ event }) => event === 'member.fenced')!;
+  expect(redact(fenced.text, { revision: /\d+/g })).toMatchInlineSnapshot(
+    `"fenced: the state differs from the majority's at revision <revision>"`,
+  );
   // The damaged one is shown until its successor serves.
   const hasSuccessor = () => coreOf(member) !== damaged;
   await until(() => hasSuccessor() && !member.service.status().isQuarantined);
-  expect(isSaid('in quarantine')).toBe(true);
+  expect(countLogged(cluster, config.name, 'quarantine.began')).toBeGreaterThan(0);
   expect(ownData()).toEqual(coreOf(other).tree.get(path)!.data);
   expect(listens).toEqual(['127.0.0.1:0', '127.0.0.1:1']);
   expect(readdirSync(config.dataDir).filter((file) => file === `damaged-${name}`)).toHaveLength(1);
@@ -92,8 +103,7 @@ test('a member that is told to stop while it begins anew', async () => {
   const { config } = await stopFollower(cluster);
   await diverge(config);
   const member = await startMember(config);
-  const isFenced = () => cluster.said.some((line) => line.startsWith(`${config.name}: fenced`));
-  await until(isFenced);
+  await until(() => countLogged(cluster, config.name, 'member.fenced') > 0);
   await Promise.all([member.close(), member.close()]);
   const again = await startMember(config);
   cluster.running.set(config.name, again);
@@ -112,12 +122,13 @@ async function diverge(config: MemberConfig): Promise<string> {
   }
 }
 
-async function comesBack({ running, said }: Cluster, config: MemberConfig): Promise<void> {
+async function comesBack(cluster: Cluster, config: MemberConfig): Promise<void> {
+  const { running } = cluster;
   const others = [...running.values()];
   await write(others[0]!, '/meanwhile');
   const again = await startMember(config);
   running.set(config.name, again);
-  expect(said.filter((text) => text.startsWith(`${config.name}: in quarantine`))).toHaveLength(1);
+  expect(countLogged(cluster, config.name, 'quarantine.began')).toBe(1);
   await until(() => !again.service.status().isQuarantined);
   expect(existsSync(join(config.dataDir, 'quarantine.json'))).toBe(false);
   expect(readdirSync(config.dataDir).some((file) => file.startsWith('damaged-'))).toBe(true);

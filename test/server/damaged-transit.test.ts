@@ -5,7 +5,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { startMember } from '../../src/server/main.js';
 import { LinkProxy } from '../support/proxy.js';
-import { coreOf, startCluster, stopFollower, until, write } from './real-members.js';
+import { coreOf, countLogged, startCluster, stopFollower, until, write } from './real-members.js';
 
 const NODES = 150;
 const NODE_BYTES = 8_000;
@@ -37,14 +37,12 @@ test('bytes flipped in a snapshot on its way', async () => {
   for (const proxy of proxies) proxy.flipWithinEvery(FLIP_BYTES);
   const member = await startMember(config);
   cluster.running.set(config.name, member);
-  const failures = () =>
-    cluster.said.filter((line) => line.startsWith(`${config.name}: fetching the state failed`));
-  await until(() => failures().length >= 2, 30_000);
+  await until(() => countLogged(cluster, config.name, 'state.unfetched') >= 2, 30_000);
   expect(coreOf(member).tree.get(`/large-${NODES - 1}`)).toBe(undefined);
   for (const proxy of proxies) {
     proxy.heal();
     proxy.closeConnections();
   }
   await until(() => coreOf(member).tree.digest() === first!.tree.digest(), 20_000);
-  expect(cluster.said.filter((line) => line.includes('fenced'))).toEqual([]);
+  expect(cluster.said.filter(({ event }) => event === 'member.fenced')).toEqual([]);
 }, 60_000);

@@ -31,7 +31,9 @@ test('a member that came later is not ignored where it joins by itself', () => {
     boot: 1,
   };
   const configured = { initialMembers: MEMBERS };
-  expect(ignoredMembers(identity, configured)).toContain('r2 is only here');
+  expect(ignoredMembers(identity, configured)).toMatchInlineSnapshot(
+    `"initial-members is ignored, since the cluster was founded with others: r2 is only here (there: in the cluster)"`,
+  );
   expect(ignoredMembers(identity, { ...configured, joinVia: ['r2:1'] })).toBeUndefined();
 });
 

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { identitiesProblem } from '../../src/codec/command.js';
 import { IDENTITIES_MAX, TEXT_BYTES_MAX } from '../../src/types/limits.js';
+import { mentioning } from '../support/errors.js';
 import { set } from '../tree/driver.js';
 import { ANN, begin, everything, join } from './closed-nodes.js';
 
@@ -47,7 +48,11 @@ describe('identities', () => {
   it('have as many and as long names as the log has room for', () => {
     const all = Array.from({ length: IDENTITIES_MAX }, () => `x:${'y'.repeat(TEXT_BYTES_MAX - 2)}`);
     expect(identitiesProblem(all)).toBeUndefined();
-    expect(identitiesProblem([...all, 'x:y'])).toMatch('identities');
-    expect(identitiesProblem([`${all[0]}y`])).toMatch('too large');
+    expect(identitiesProblem([...all, 'x:y'])).toEqual(
+      mentioning(`${IDENTITIES_MAX + 1}`, `${IDENTITIES_MAX}`),
+    );
+    expect(identitiesProblem([`${all[0]}y`])).toMatchInlineSnapshot(
+      `"too large: identity has more than 1024 bytes"`,
+    );
   });
 });

@@ -10,6 +10,7 @@ import {
 import { asMemberId } from '../../src/types/ids.js';
 import { LEARNERS_MAX } from '../../src/types/limits.js';
 import type { Configuration, ConfiguredMember } from '../../src/types/log.js';
+import { mentioning } from '../support/errors.js';
 
 const member = (name: string, life = 1): ConfiguredMember => ({
   id: asMemberId(`${name}-${life}`),
@@ -44,6 +45,8 @@ function nextVoters(given: Given): string[] | undefined {
   return plan?.type === 'change' ? plan.next.voters.map(({ id }) => id) : undefined;
 }
 
+const textOf = (plan: { readonly text: string }) => plan.text;
+
 test('a single voter waits for two newcomers, who then vote one after the other', () => {
   const voters = members('r1');
   expect(nextVoters({ voters, learners: members('r2') })).toBeUndefined();
@@ -64,10 +67,11 @@ test('a dead voter goes when its successor has caught up, and only then', () => 
   const given = { voters: members('r1', 'r2', 'r3'), learners: [member('r2', 2)] };
   expect(nextVoters(given)).toBeUndefined();
   expect(nextVoters({ ...given, dead: ['r2-1'], behind: ['r2-2'] })).toBeUndefined();
-  expect(planJoin(cluster(given), member('r2', 2))).toMatchObject({
-    text: 'r2 has caught up, and votes once the former r2 has been silent for long enough',
-    isSettled: false,
-  });
+  const waiting = planJoin(cluster(given), member('r2', 2));
+  expect(waiting).toMatchObject({ isSettled: false });
+  expect(textOf(waiting)).toMatchInlineSnapshot(
+    `"r2 has caught up, and votes once the former r2 has been silent for long enough"`,
+  );
   const plan = planOwn(cluster({ ...given, dead: ['r2-1'] }));
   expect(plan).toMatchObject({ next: { voters: members('r1', 'r3'), removed: ['r2-1'] } });
   const removed = { voters: members('r1', 'r3'), learners: [member('r2', 2)] };
@@ -88,9 +92,12 @@ test('nobody is told to remove a member that works, for the sake of an address w
   const given = { voters: members('r1', 'r2', 'r3') };
   const there = { ...member('r4'), peerAddress: 'r2:1' };
   const join = (dead: readonly string[]) => planJoin(cluster({ ...given, dead }), there);
-  expect(join([])).toMatchObject({ text: expect.not.stringContaining('remove') });
-  const gone = 'or remove r2 if it is gone for good';
-  expect(join(['r2-1'])).toMatchObject({ text: expect.stringContaining(gone) });
+  expect(textOf(join([]))).toMatchInlineSnapshot(
+    `"r2:1 is the address at which the others expect r2, which works: take another"`,
+  );
+  expect(textOf(join(['r2-1']))).toMatchInlineSnapshot(
+    `"r2:1 is the address of r2, which is silent: take another, or remove r2 if it is gone for good"`,
+  );
 });
 
 test('a removal that may not come to hold is told to nobody', () => {
@@ -106,7 +113,7 @@ test('newcomers without end, as of a process that loses its disk at each start, 
   expect(
     planJoin(cluster({ ...given, dead: ['pod-7-1', 'pod-9-1'] }), member('late')),
   ).toMatchObject({
-    text: expect.stringContaining('the silent learner pod-7 is removed'),
+    text: mentioning('pod-7'),
     next: { removed: ['pod-7-1'] },
   });
 });
@@ -115,17 +122,19 @@ test('who adds a member that is there is told how a lost disk is replaced', () =
   const given = cluster({ voters: members('r1', 'r2', 'r3'), dead: ['r2-1'] });
   expect(planAct(given, 'add', 'r2')).toMatchObject({
     code: 'ID_IN_USE',
-    text: expect.stringContaining('start it on an empty directory with --join r1:1'),
+    text: mentioning('--join r1:1'),
   });
 });
 
 test('a newcomer that the log does not reach back to hears of the state, not of a number', () => {
   const learning = { voters: members('r1', 'r2', 'r3'), learners: members('r4'), behind: ['r4-1'] };
   const far = { ...cluster(learning), lagOf: () => undefined };
-  expect(planJoin(far, member('r4'))).toMatchObject({ text: expect.stringContaining('the state') });
-  expect(planJoin(cluster(learning), member('r4'))).toMatchObject({
-    text: 'r4 is catching up: 7 entries to go',
-  });
+  expect(textOf(planJoin(far, member('r4')))).toMatchInlineSnapshot(
+    `"r4 is catching up: it is fetching the state"`,
+  );
+  expect(textOf(planJoin(cluster(learning), member('r4')))).toMatchInlineSnapshot(
+    `"r4 is catching up: 7 entries to go"`,
+  );
 });
 
 test('a learner that lags does not vote, nor lead; an unknown name is told with those there are', () => {
@@ -134,7 +143,7 @@ test('a learner that lags does not vote, nor lead; an unknown name is told with 
   expect(planAct(lagging, 'promote', 'r4')).toMatchObject({ code: 'BEHIND' });
   expect(planAct(lagging, 'lead', 'r4')).toMatchObject({ code: 'INVALID_ARGUMENT' });
   expect(planAct(lagging, 'remove', 'r7')).toMatchObject({
-    text: 'there is no member r7: the members are r1, r2, r3, r4',
+    text: mentioning('r7', 'r1, r2, r3, r4'),
   });
   expect(planAct(cluster({ voters: members('r1') }), 'remove', 'r1')).toMatchObject({
     code: 'QUORUM_AT_RISK',
@@ -145,8 +154,11 @@ test('a replacement that never comes does not keep a member from being removed',
   const given = { voters: members('r1', 'r2', 'r3'), learners: [member('r2', 2)] };
   const remove = (dead: string[]) => planAct(cluster({ ...given, dead }), 'remove', 'r2');
   expect(remove(['r2-1'])).toMatchObject({ type: 'refused', code: 'BEHIND' });
-  expect(remove(['r2-1', 'r2-2'])).toMatchObject({
-    text: expect.stringContaining('the voter r2 stays: the same command removes it too'),
+  const plan = remove(['r2-1', 'r2-2']);
+  expect(textOf(plan)).toMatchInlineSnapshot(
+    `"the newcomer r2, which is silent, is removed; the voter r2 stays: the same command removes it too: 3 voters, of which 2 must agree; one more loss stops writes"`,
+  );
+  expect(plan).toMatchObject({
     next: { voters: given.voters, learners: [], removed: ['r2-2'] },
   });
 });
@@ -175,10 +187,11 @@ test('a number of voters that gains nothing is refused, and a promotion beyond i
   const given = { voters: members('r1', 'r2', 'r3'), learners: members('r4'), target: 3 };
   for (const count of [0, 4, 9])
     expect(planVoters(cluster(given), count)).toMatchObject({ code: 'INVALID_ARGUMENT' });
-  expect(planVoters(cluster(given), 5)).toMatchObject({
-    text: expect.stringContaining(
-      '2 more, two at a time once they have caught up; learners now: r4',
-    ),
+  const plan = planVoters(cluster(given), 5);
+  expect(textOf(plan)).toMatchInlineSnapshot(
+    `"the cluster wants 5 voters: 2 more, two at a time once they have caught up; learners now: r4: 3 voters, of which 2 must agree; survives the loss of one"`,
+  );
+  expect(plan).toMatchObject({
     next: { target: 5, act: { action: 'memberVoters', subject: '5' } },
   });
   expect(planAct(cluster(given), 'promote', 'r4')).toMatchObject({ next: { target: 5 } });

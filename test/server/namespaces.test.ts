@@ -132,11 +132,12 @@ describe('a client of a namespace', () => {
       client.open(7);
       client.write(create('/x'));
       shared.solo.turn();
-      return JSON.stringify(client.deliveries).replaceAll(`"${namespace}\\"`, '"?"');
+      return JSON.stringify(client.deliveries);
     };
-    expect(said('b')).toBe(said('c').replaceAll('\\"c\\"', '\\"b\\"'));
-    expect(said('b')).toContain('there is no namespace');
-    expect(said('a')).not.toContain('there is no namespace');
+    expect(said('b')).toBe(said('c').replaceAll(/\bc\b/g, 'b'));
+    const denial = /[^"]*(?:\\")?\bb\b(?:\\.|[^"])*/.exec(said('b'))![0];
+    expect(denial).toMatchInlineSnapshot(`"there is no namespace \\"b\\" for cert:ann"`);
+    expect(said('a')).not.toContain(denial.replace(/\bb\b/, 'a'));
   });
 
   it('with a token of one is in that one, and in no other, however open the cluster is', () => {

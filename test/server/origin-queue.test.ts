@@ -126,7 +126,9 @@ describe('what waits for the leader', () => {
     const setting = new Setting();
     setting.add(2);
     setting.take();
-    expect(() => setting.queue.settle(2)).toThrow('own requests are applied in order');
+    expect(() => setting.queue.settle(2)).toThrowErrorMatchingInlineSnapshot(
+      `[AssertionError: own requests are applied in order]`,
+    );
   });
 });
 

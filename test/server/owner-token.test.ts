@@ -3,8 +3,8 @@ import { expect, test } from 'vitest';
 import { writeOwnerToken } from '../../src/server/folder.js';
 
 test('a member serves without the token of its directory where that cannot be written', async () => {
-  const said: string[] = [];
-  const logger = { warn: (_: object, text: string) => void said.push(text) };
+  const logged: object[] = [];
+  const logger = { warn: (fields: object) => void logged.push(fields) };
   expect(await writeOwnerToken(join('/proc', 'nowhere'), logger)).toBeUndefined();
-  expect(said).toEqual(['owner.token cannot be written: nobody is let in by it']);
+  expect(logged).toMatchObject([{ event: 'owner.unwritten' }]);
 });

@@ -9,8 +9,8 @@ import { freePorts } from '../support/ports.js';
 test('a member closes a data directory that was open to other users, and says so once', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
   onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }));
-  const said: string[] = [];
-  const say = (_: object, text: string) => void said.push(text);
+  const logged: object[] = [];
+  const say = (fields: object) => void logged.push(fields);
   const [port] = await freePorts(1);
   const peerListen = `127.0.0.1:${port}`;
   const startOnce = async () => {
@@ -27,8 +27,8 @@ test('a member closes a data directory that was open to other users, and says so
     chmodSync(join(dataDir, name), statSync(join(dataDir, name)).isDirectory() ? 0o755 : 0o644);
   await startOnce();
   await startOnce();
-  expect(said.filter((text) => text.includes('data directory'))).toEqual([
-    'the data directory was open to other users, and is closed',
+  expect(logged.filter((fields) => 'closed' in fields || 'open' in fields)).toEqual([
+    { dataDir, closed: expect.any(Number) },
   ]);
   const modes = ['', ...readdirSync(dataDir)].map((name) => statSync(join(dataDir, name)).mode);
   expect(modes.filter((mode) => (mode & 0o077) !== 0)).toEqual([]);

@@ -9,6 +9,7 @@ import type { Core } from '../../src/server/core.js';
 import { type MemberConfig, type RunningMember, startMember } from '../../src/server/main.js';
 import type { Member } from '../../src/server/member.js';
 import type { Delivery } from '../../src/server/service.js';
+import type { LogEvent } from '../../src/types/ports.js';
 import { PATIENCE_MS } from '../support/patience.js';
 import { freePorts } from '../support/ports.js';
 
@@ -22,14 +23,21 @@ export interface ClusterOptions {
   readonly doors?: MemberConfig['doors'];
 }
 
+interface LogLine {
+  readonly member: string;
+  readonly event: LogEvent;
+  readonly text: string;
+}
+
 export interface Cluster {
   readonly configs: readonly MemberConfig[];
   readonly running: Map<string, RunningMember>;
-  readonly said: string[];
+  /** The warnings and errors of all members. */
+  readonly said: LogLine[];
 }
 
 export async function startCluster(options: ClusterOptions): Promise<Cluster> {
-  const said: string[] = [];
+  const said: LogLine[] = [];
   const configs = await createConfigs(said, options);
   const running = new Map<string, RunningMember>();
   const cluster = { configs, running, said };
@@ -55,7 +63,7 @@ export async function stopFollower({
   return { config: configs.find((config) => config.name === name)! };
 }
 
-async function createConfigs(said: string[], options: ClusterOptions): Promise<MemberConfig[]> {
+async function createConfigs(said: LogLine[], options: ClusterOptions): Promise<MemberConfig[]> {
   const listens = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
   const { peerAddress = async (listen) => listen, doors = [] } = options;
   const addressed = await Promise.all(listens.map(peerAddress));
@@ -67,15 +75,17 @@ async function createConfigs(said: string[], options: ClusterOptions): Promise<M
     initialMembers.map(async ({ name }, i) => {
       const dataDir = await mkdtemp(join(tmpdir(), 'rollcall-test-'));
       options.onEnd(() => rm(dataDir, { recursive: true, force: true }));
-      const say = (fields: object, text: string) => {
-        const { error } = fields as { readonly error?: unknown };
-        said.push(`${name}: ${text}${error === undefined ? '' : `: ${error}`}`);
-      };
+      const say = ({ event }: { readonly event: LogEvent }, text: string) =>
+        void said.push({ member: name, event, text });
       const logger = { debug() {}, info() {}, warn: say, error: say };
       const addresses = { peerListen: listens[i]!, clientAddress: 'none:1', httpAddress: 'none:1' };
       return { name, dataDir, initialMembers, ...addresses, logger, tuning: TUNING, doors };
     }),
   );
+}
+
+export function countLogged({ said }: Cluster, member: string, event: LogEvent): number {
+  return said.filter((line) => line.member === member && line.event === event).length;
 }
 
 export function coreOf({ service }: RunningMember): Core {

@@ -15,7 +15,9 @@ import { firstHistory } from '../../src/types/history.js';
 import { asMemberId } from '../../src/types/ids.js';
 import { Secret } from '../../src/types/secret.js';
 import { CLUSTER, MEMBER, storeMember } from '../storage/stored-member.js';
+import { errorWith } from '../support/errors.js';
 import { freePorts } from '../support/ports.js';
+import { redact } from '../support/redact.js';
 import { proverOf, silentLogger } from '../transport/support.js';
 
 let folder: string;
@@ -50,12 +52,7 @@ async function live(number: number, id: string, prover?: Prover): Promise<void> 
 
 test('a cluster whose disks were all replaced since is not recovered from an old one', async () => {
   await live(2, 'successor');
-  await expect(recover()).rejects.toMatchObject({
-    code: 'QUORUM_AT_RISK',
-    message: expect.stringContaining(
-      `r2 answers at ${addresses[1]}, and these folders do not know`,
-    ),
-  });
+  await expect(recover()).rejects.toThrow(errorWith('QUORUM_AT_RISK', 'r2', addresses[1]!));
   expect(existsSync(join(folder, 'new'))).toBe(false);
 });
 
@@ -72,7 +69,7 @@ test('what a damaged folder knows of the voters counts, though another one is ta
   await live(4, 'r4');
   await live(5, 'r5');
   const folders = [damaged, join(folder, 'r1')];
-  await expect(recover({ folders })).rejects.toThrow('r4, r5 answer, a majority');
+  await expect(recover({ folders })).rejects.toThrow(errorWith('QUORUM_AT_RISK', 'r4, r5'));
 });
 
 test('members that hang are not dead', async () => {
@@ -82,22 +79,29 @@ test('members that hang are not dead', async () => {
     await new Promise<void>((resolve) => hung.listen(Number(port), '127.0.0.1', resolve));
     onTestFinished(() => void hung.close());
   }
-  await expect(recover({ answerMs: 200 })).rejects.toThrow('r2, r3 answer, a majority');
+  await expect(recover({ answerMs: 200 })).rejects.toThrow(errorWith('QUORUM_AT_RISK', 'r2, r3'));
 });
 
 test('one of a minority that wants a proof is told from a living cluster by who has one', async () => {
   await live(2, 'r2', proverOf('r2'));
-  await expect(recover()).rejects.toThrow(/tells only members whether the cluster lives/);
+  await expect(recover()).rejects.toThrow(
+    errorWith('QUORUM_AT_RISK', addresses[1]!, '--join-secret-file'),
+  );
   const trust = { cluster: 'rollcall', joinSecret: new Secret(Buffer.from('s'.repeat(32))) };
   const { answering } = await recover({ trust, isDryRun: true });
   expect(answering.map(({ name }) => name)).toEqual(['r2']);
   // It may hold more than the folders.
-  await expect(recover({ trust })).rejects.toThrow('r2 answers: stop it and name its folder too');
+  await expect(recover({ trust })).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: QUORUM_AT_RISK: r2 answers: stop it and name its folder too, it may hold more]`,
+  );
   const wrong = {
     trust: { cluster: 'rollcall', joinSecret: new Secret(Buffer.from('another secret')) },
     out: join(folder, 'n'),
   };
-  await expect(recover(wrong)).rejects.toThrow(/tells only members whether the cluster lives/);
+  const refusal = await recover(wrong).then(() => '', String);
+  expect(redact(refusal, { address: addresses[1]! })).toMatchInlineSnapshot(
+    `"RollcallError: QUORUM_AT_RISK: a member answers at <address>, and tells only members whether the cluster lives: it does not accept the credentials that were given. Join that one if it does, else stop r2 and name its folder too"`,
+  );
 });
 
 test('nothing is written into a folder that survives', async () => {
@@ -106,7 +110,7 @@ test('nothing is written into a folder that survives', async () => {
   await expect(recover({ out })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   expect(readdirSync(join(folder, 'r1'))).toEqual(before);
   const file = join(folder, 'r1', 'identity.json');
-  await expect(recover({ folders: [file] })).rejects.toThrow(`${file} is a file`);
+  await expect(recover({ folders: [file] })).rejects.toThrow(errorWith('INVALID_ARGUMENT', file));
   await expect(recover({ out: file })).rejects.toMatchObject({
     code: 'INVALID_ARGUMENT',
   });

@@ -24,6 +24,8 @@ import { readState } from '../../src/server/replica/recovery.js';
 import { DEFAULT_TUNING } from '../../src/server/tuning.js';
 import { openStorage } from '../../src/storage/open.js';
 import { storeMember } from '../storage/stored-member.js';
+import { errorWith, mentioning } from '../support/errors.js';
+import { redact } from '../support/redact.js';
 import { type Cluster, coreOf, startCluster, until, write } from './real-members.js';
 
 const ends: (() => Promise<unknown>)[] = [];
@@ -69,11 +71,11 @@ const recover = (folders: readonly string[], out: string, more: object = {}) =>
 test('it is refused while a majority answers, and while a process uses a folder', async () => {
   await expect(recover([dataOf('r3')], 'alive')).rejects.toMatchObject({
     code: 'QUORUM_AT_RISK',
-    message: expect.stringContaining('r1, r2 answer, a majority of the 3 voters'),
+    message: mentioning('r1, r2', ' 3 '),
   });
   await expect(recover([dataOf('r1')], 'alive')).rejects.toMatchObject({
     code: 'EBUSY',
-    message: expect.stringContaining(`in use by process ${process.pid}`),
+    message: mentioning(`${process.pid}`),
   });
   await expect(recover([folder], 'alive')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   expect(readdirSync(folder)).toEqual([]);
@@ -92,13 +94,16 @@ test('the furthest log goes on as a cluster of one, and who comes back from befo
   expect(existsSync(join(folder, 'r1'))).toBe(false);
   const early = { clock: { wallMs: () => 0 } };
   await expect(recover(folders, 'r1', early)).rejects.toThrow(
-    /the clock of this machine says 1970/,
+    errorWith('INVALID_ARGUMENT', '1970-01-01'),
   );
 
   await recover(folders, 'r1');
   expect(folders.map(fingerprint)).toEqual(before);
   expect(readdirSync(folder)).toEqual(['r1']);
-  await expect(recover(folders, 'r1')).rejects.toThrow('holds the data of r1');
+  const occupied = await recover(folders, 'r1').then(() => '', String);
+  expect(redact(occupied)).toMatchInlineSnapshot(
+    `"RollcallError: INVALID_ARGUMENT: <tmp>/r1 holds the data of r1: name a new folder, or this one too among those that survive"`,
+  );
 
   const alone = await startMember({ ...configOf('r1'), dataDir: join(folder, 'r1') });
   ends.push(() => alone.close());
@@ -117,10 +122,12 @@ test('the furthest log goes on as a cluster of one, and who comes back from befo
   ]);
 
   // Nobody recovers a second time beside it, from what is left of the former history.
-  await expect(recover([dataOf('r3')], 'again')).rejects.toThrow('was recovered already');
+  await expect(recover([dataOf('r3')], 'again')).rejects.toThrow(
+    errorWith('WRONG_CLUSTER', 'r1', 'generation 2'),
+  );
   const old = await startMember(configOf('r2'));
   ends.push(() => old.close());
-  const ended = expect.stringContaining('goes on as generation 2');
+  const ended = mentioning('generation 2');
   expect(await old.failed).toMatchObject({ code: 'REMOVED', message: ended });
   await old.close();
   await expect(startMember(configOf('r2'))).rejects.toMatchObject({
@@ -169,7 +176,10 @@ test('a damaged state is made again from the log, and a damaged log leaves the s
   expect(owners).toEqual(isRoot ? [1234, 1234] : [process.getuid?.(), process.getuid?.()]);
   expect(await nodesOf('from-log')).toBe(30);
   const { taken } = await recover([lostLog], 'from-state');
-  expect([taken.last.index, taken.damage]).toEqual([20, expect.stringContaining('log segment 1')]);
+  expect(taken.last.index).toBe(20);
+  expect(redact(taken.damage!, { offset: /\d{2,}/g })).toMatchInlineSnapshot(
+    `"log segment 1: no frame at <offset>"`,
+  );
   expect(await nodesOf('from-state')).toBe(20);
   expect((await recover([lostLog, lostState], 'from-both')).taken.folder).toBe(lostState);
 });
@@ -189,7 +199,7 @@ test('of a cluster that was recovered before, the latest history counts, and two
   ];
   expect(rankHoldings([old, one, none])).toEqual([one]);
   expect(nextGeneration([old, one])).toBe(3);
-  expect(() => rankHoldings([one, other])).toThrow('recovered twice');
+  expect(() => rankHoldings([one, other])).toThrow(errorWith('WRONG_CLUSTER', '2a', '2b'));
 });
 
 test('folders of two clusters are told apart', async () => {

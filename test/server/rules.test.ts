@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Rule } from '../../src/types/access.js';
 import type { CommandBody } from '../../src/types/command.js';
+import { mentioning } from '../support/errors.js';
 import { create, set } from '../tree/driver.js';
 import { Solo, type TestClient } from './support.js';
 
@@ -39,8 +40,8 @@ describe('once rules are enforced', () => {
     solo.turn();
     expect(ann.deliveries).toMatchObject([
       { id: asked[0], answer: { type: 'node' } },
-      { id: asked[1], answer: { type: 'denied', what: 'cert:ann lacks "read /b"' } },
-      { id: asked[2], outcome: { code: 'DENIED', detail: 'cert:ann lacks "write /a"' } },
+      { id: asked[1], answer: { type: 'denied', what: mentioning('cert:ann', 'read /b') } },
+      { id: asked[2], outcome: { code: 'DENIED', detail: mentioning('cert:ann', 'write /a') } },
     ]);
   });
 

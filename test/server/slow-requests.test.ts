@@ -40,10 +40,7 @@ test('a request is named by its path, or by its service and instance', () => {
     undefined,
   ];
   requests.forEach((request, i) => void slow.note(answer(100 - i, request), 0));
-  expect(slow.since(0).map(({ subject }) => subject)).toEqual([
-    '/a and 2 more',
-    'web/a',
-    '/from-zookeeper',
-    '',
-  ]);
+  const [transaction, ...others] = slow.since(0).map(({ subject }) => subject);
+  expect(transaction).toMatchInlineSnapshot(`"/a and 2 more"`);
+  expect(others).toEqual(['web/a', '/from-zookeeper', '']);
 });

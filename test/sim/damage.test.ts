@@ -3,6 +3,7 @@
  * Method: whole clusters in virtual time, with bits flipped in the logs and states of members that are down.
  */
 import { expect, test } from 'vitest';
+import { redact } from '../support/redact.js';
 import {
   DamagedCluster,
   filesOf,
@@ -59,7 +60,7 @@ for (const [name, damage, tuning] of [
     await cluster.until('it is up', () => sim.isUp);
     expect(roleOf(sim)).toBe('quarantined');
     expect(cluster.said.filter(({ member }) => member === sim.name)).toMatchObject([
-      { text: expect.stringContaining('in quarantine') },
+      { fields: { event: 'quarantine.began' } },
     ]);
     expect(await cluster.ask(sim)).toMatchObject({ code: 'UNAVAILABLE', outcome: 'not-applied' });
     await cluster.untilEqual();
@@ -99,10 +100,10 @@ test('with two of three damaged the cluster halts, and everyone says so', async 
   expect(cluster.leader).toBe(undefined);
   expect(cluster.members.map((sim) => sim.failure)).toEqual([undefined, undefined, undefined]);
   expect(damaged.map(roleOf)).toEqual(['quarantined', 'quarantined']);
-  const halts = cluster.said.filter(({ text }) => text.startsWith('halted: 2 of 3'));
+  const halts = cluster.said.filter(({ fields }) => fields.event === 'quarantine.halted');
   expect(halts.map(({ member }) => member).sort()).toEqual(['r1', 'r2', 'r3']);
   const fields = { event: 'quarantine.halted', quarantined: ['r2', 'r3'], voters: 3 };
-  expect(halts[0]!.fields).toEqual(fields);
+  expect(halts.map((line) => line.fields)).toEqual([fields, fields, fields]);
 });
 
 test('a quarantine that a crash interrupts goes on at the next start', async () => {
@@ -125,7 +126,10 @@ test('a quarantine that a crash interrupts goes on at the next start', async () 
 test('a member that may have lost a vote does not start, and says how it can come back', async () => {
   const { cluster, sim } = await damagedFollower(flipLastFrame);
   await cluster.until('it gave up', () => sim.failure !== undefined);
-  expect(sim.failure!.message).toMatch(/CORRUPT: .*a vote may be lost.*add it as a new one/);
+  expect(sim.failure).toMatchObject({ code: 'CORRUPT' });
+  expect(redact(sim.failure!.message, { n: /\d+/g })).toMatchInlineSnapshot(
+    `"CORRUPT: log segment <n>: no frame at <n>; a vote may be lost with it: remove this member from the cluster, empty its data directory, and add it as a new one"`,
+  );
   await cluster.write(10);
   expect(cluster.problems).toEqual([]);
 });
@@ -147,7 +151,7 @@ test(`${SEEDS} seeds of damage lose nothing`, async () => {
       sim.start();
       await cluster.write(random.below(60));
       await cluster.untilEqual();
-      quarantines = cluster.said.filter(({ text }) => text.startsWith('in quarantine')).length;
+      quarantines = cluster.said.filter(({ fields }) => fields.event === 'quarantine.began').length;
     }
     expect([seed, cluster.problems, quarantines]).toEqual([seed, [], 4]);
     expect(cluster.acknowledged.length).toBeGreaterThan(100);
@@ -168,8 +172,9 @@ test('a member that lags is filled though the checkpoint of the leader has rotte
   await cluster.until('it is found', () => leader.fencings > 0);
   states.faults = {};
   await cluster.untilEqual();
-  expect(cluster.said.map(({ text }) => text)).toContain(
-    'fenced: the checkpoint on disk does not match its digest',
+  const fenced = cluster.said.find(({ fields }) => fields.event === 'member.fenced');
+  expect(fenced?.text).toMatchInlineSnapshot(
+    `"fenced: the checkpoint on disk does not match its digest"`,
   );
   expect([leader.fencings, cluster.problems]).toEqual([1, []]);
 });

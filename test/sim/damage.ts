@@ -20,6 +20,7 @@ import {
   NO_FAULTS,
 } from '../../src/transport/memory-network.js';
 import { asMemberId, type MemberId } from '../../src/types/ids.js';
+import type { LogEvent } from '../../src/types/ports.js';
 import { divergeState } from '../support/diverge.js';
 import { CLUSTER_ID, SimMember } from './sim-member.js';
 import { World } from './world.js';
@@ -27,10 +28,12 @@ import { World } from './world.js';
 const SECTOR_BYTES = 512;
 const FRAME_SECTORS_MAX = 4;
 
+type LogFields = { readonly event: LogEvent };
+
 export interface Said {
   readonly member: string;
   readonly text: string;
-  readonly fields: object;
+  readonly fields: LogFields;
 }
 
 export class DamagedCluster {
@@ -201,7 +204,7 @@ export class DamagedCluster {
   }
 
   #logger(member: string) {
-    const say = (fields: object, text: string) => void this.said.push({ member, text, fields });
+    const say = (fields: LogFields, text: string) => void this.said.push({ member, text, fields });
     return { debug() {}, info() {}, warn: say, error: say };
   }
 

@@ -4,6 +4,7 @@
  * again, and whoever can come back must hold the same as the others.
  */
 import { expect, test } from 'vitest';
+import { redact } from '../support/redact.js';
 import { DamagedCluster, flipEntry, flipLog } from './damage.js';
 import { FaultAtlas } from './faults/atlas.js';
 import {
@@ -46,7 +47,7 @@ function problemsOf(cluster: DamagedCluster): string[] {
 
 /** Quarantines, refusals to start, and ends of processes: somebody saw it. */
 function findingsOf({ said, world }: DamagedCluster): number {
-  const quarantines = said.filter(({ text }) => text.startsWith('in quarantine')).length;
+  const quarantines = said.filter(({ fields }) => fields.event === 'quarantine.began').length;
   const counted = (what: string) => world.counts.get(`disk: ${what}`) ?? 0;
   return quarantines + counted('refused to start') + counted('stopped by an error');
 }
@@ -122,9 +123,17 @@ test('one entry that is bad on a majority halts the cluster, which says where an
   for (const sim of bad) {
     const said = cluster.said.filter(({ member }) => member === sim.name);
     expect(said).toMatchObject([
-      { fields: { reason: expect.stringMatching(/^log segment \d+: wrong checksum at \d+$/) } },
-      { text: expect.stringMatching(/^halted: 2 of 3 voters are in quarantine/) },
+      { fields: { event: 'quarantine.began' } },
+      {
+        fields: {
+          event: 'quarantine.halted',
+          quarantined: [expect.any(String), expect.any(String)],
+          voters: 3,
+        },
+      },
     ]);
+    const { reason } = said[0]!.fields as { reason?: string };
+    expect(redact(reason!, { n: /\d+/g })).toMatchSnapshot();
     expect(await cluster.ask(sim)).toMatchObject({ code: 'UNAVAILABLE', outcome: 'not-applied' });
     expect(sim.member!.core.tree.revision).toBe(0);
   }

@@ -41,9 +41,10 @@ test('a follower whose state differs is fenced and refilled, without any change 
   expect(await cluster.ask(sim)).toMatchObject({ code: 'UNAVAILABLE', outcome: 'not-applied' });
   await cluster.untilEqual();
   const said = cluster.said.filter(({ member }) => member === sim.name);
-  expect(said[0]).toMatchObject({
-    text: expect.stringMatching(/^fenced: the state differs from the majority's at revision \d+$/),
-    fields: { own: expect.stringMatching(/^[0-9a-f]{16}$/), majority: expect.any(String) },
+  expect(said[0]!.fields).toMatchObject({
+    event: 'member.fenced',
+    own: expect.stringMatching(/^[0-9a-f]{16}$/),
+    majority: expect.any(String),
   });
   expect(await filesOf(cluster, sim)).not.toContain('quarantine.json');
   expect([sim.fencings, cluster.problems]).toEqual([1, []]);
@@ -112,9 +113,9 @@ test('two that differ while the third is away serve nothing until it is back and
   }
   await cluster.pass(20_000);
   expect([isSplit(wrong!), isSplit(right), wrong!.fencings]).toEqual([true, true, 0]);
-  const splits = cluster.said.filter(({ text }) => text.startsWith('corrupt: '));
+  const splits = cluster.said.filter(({ fields }) => fields.event === 'state.split');
   expect(splits.map(({ member }) => member).sort()).toEqual([right.name, wrong!.name].sort());
-  expect(Object.keys((splits[0]!.fields as { digests: object }).digests)).toHaveLength(2);
+  expect(Object.keys((splits[0]!.fields as { digests?: object }).digests!)).toHaveLength(2);
   away!.start();
   await untilFenced(cluster, wrong!);
   await cluster.untilEqual();
@@ -129,7 +130,7 @@ test('what is being fenced when the power fails begins anew at the next start', 
     sim.stop('kill');
     await cluster.diverge(sim);
     sim.start();
-    const isFenced = () => cluster.said.some(({ text }) => text.startsWith('fenced: '));
+    const isFenced = () => cluster.said.some(({ fields }) => fields.event === 'member.fenced');
     await cluster.until('it is fenced', isFenced, FOUND_WITHIN_MS);
     await cluster.pass(steps);
     sim.stop('power');

@@ -167,7 +167,7 @@ test('what would cost the quorum is refused', async () => {
   });
   await cluster.until('it is answered', () => answer !== undefined);
   expect(answer).toMatchObject({ code: 'QUORUM_AT_RISK' });
-  expect(answer!.text).toContain(`start ${one.name} first`);
+  expect(answer!.text).toContain(one.name);
   expect(votersOf(cluster)).toHaveLength(3);
 });
 

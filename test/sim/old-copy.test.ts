@@ -50,7 +50,8 @@ test('a member whose disk has lost a vote does not give it again', async () => {
   await putBack(cluster, restored, copy);
   restored.start();
   await cluster.until('it is told', () => restored.fencings === 1);
-  expect(cluster.said.map(({ text }) => text).join('\n')).toContain(`it voted in term ${term}`);
+  const fenced = cluster.said.find(({ fields }) => fields.event === 'member.fenced');
+  expect(fenced?.text).toContain(`term ${term}`);
   await cluster.untilEqual();
   expect(restored.member!.core.raft.term).toBeGreaterThanOrEqual(term);
   expect([restored.fencings, cluster.problems]).toEqual([1, []]);

@@ -49,9 +49,11 @@ test('a leader whose disk stalls hands over, and does not stand before it is wel
   expect(cluster.world.nowMs() - stalledAtMs - 8_000).toBeGreaterThan(WELL_AFTER_MS);
   for (const sim of cluster.members) sim.start();
   await cluster.untilEqual();
-  const said = cluster.said.filter(({ member }) => member === leader.name).map(({ text }) => text);
-  expect(said.filter((text) => !text.startsWith('a member'))).toEqual([
-    'the disk of the log has stalled: this member does not lead until it works again',
+  const events = cluster.said
+    .filter(({ member }) => member === leader.name)
+    .map(({ fields }) => fields.event);
+  expect(events.filter((event) => event !== 'peer.down' && event !== 'peer.back')).toEqual([
+    'disk.stalled',
   ]);
   expect(cluster.problems).toEqual([]);
 });

@@ -5,6 +5,7 @@
  */
 import { expect, test } from 'vitest';
 import { KNOWN_VERSION } from '../../src/types/version.js';
+import { redact } from '../support/redact.js';
 import { DamagedCluster } from './damage.js';
 import type { SimMember } from './sim-member.js';
 import { askUpgrade, BY } from './upgrading.js';
@@ -59,11 +60,15 @@ test('the version waits for a member that is not upgraded, or does not answer, a
   for (const sim of [one, two]) await exchange(cluster, sim, NEXT);
   const refusal = await askUpgrade(cluster);
   expect(refusal).toMatchObject({ code: 'NEWER_VERSION', revision: 0 });
-  expect(refusal.text).toContain('r3 runs an older build');
+  expect(redact(refusal.text, { version: /\b\d+/g })).toMatchInlineSnapshot(
+    `"cluster version <version> waits for members that do not know it: r3 runs an older build; upgrade, start or remove them first"`,
+  );
   three.stop('kill');
   await cluster.pass(4_000);
   const { text } = await askUpgrade(cluster);
-  expect(text).toContain('r3 does not answer');
+  expect(redact(text, { version: /\b\d+/g })).toMatchInlineSnapshot(
+    `"cluster version <version> waits for members that do not know it: r3 does not answer; upgrade, start or remove them first"`,
+  );
   expect(versions(cluster).slice(0, 2)).toEqual([NOW, NOW]);
 });
 
@@ -73,13 +78,15 @@ test('where the operator wants no more questions it rises with the last upgrade,
   await exchange(cluster, one, NEXT);
   const { code, text } = await askUpgrade(cluster, { isAuto: true });
   expect(code).toBeUndefined();
-  expect(text).toContain('by itself');
+  expect(redact(text, { version: /\b\d+/g })).toMatchInlineSnapshot(
+    `"the cluster version rises to <version> by itself once all members know it: r2 runs an older build, r3 runs an older build"`,
+  );
   await exchange(cluster, two, NEXT);
   expect(versions(cluster)).toEqual([NOW, NOW, NOW]);
   await exchange(cluster, three, NEXT);
   expect(versions(cluster)).toEqual([NEXT, NEXT, NEXT]);
   // The last word counts.
-  expect((await askUpgrade(cluster)).text).toContain('wait for `rollcall upgrade`');
+  expect((await askUpgrade(cluster)).text).toContain('`rollcall upgrade`');
   for (const sim of cluster.members) await exchange(cluster, sim, NEXT + 1);
   expect(versions(cluster)).toEqual([NEXT, NEXT, NEXT]);
   expect(cluster.problems).toEqual([]);

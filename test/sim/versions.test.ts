@@ -5,6 +5,7 @@
  */
 import { expect, test } from 'vitest';
 import { KNOWN_VERSION } from '../../src/types/version.js';
+import { redact } from '../support/redact.js';
 import { DamagedCluster } from './damage.js';
 import type { SimMember } from './sim-member.js';
 import { askUpgrade } from './upgrading.js';
@@ -50,6 +51,12 @@ async function left(tuning: object = {}): Promise<[DamagedCluster, SimMember]> {
   return [cluster, old];
 }
 
+const VERSIONS = {
+  next: new RegExp(`\\b${NEXT}\\b`, 'g'),
+  now: new RegExp(`\\b${NOW}\\b`, 'g'),
+  index: /\d+/g,
+};
+
 async function untilRefused(cluster: DamagedCluster, old: SimMember): Promise<string> {
   await cluster.until('it has stopped', () => old.failure !== undefined);
   expect(old.failure).toMatchObject({ code: 'NEWER_VERSION' });
@@ -86,8 +93,9 @@ test('the version stays while one member does not know the next, and rises soon 
 test('a member that is too old halts before the entry that it cannot read, and carries on once upgraded', async () => {
   const [cluster, old] = await left();
   restart(old, NOW);
-  expect(await untilRefused(cluster, old)).toMatch(
-    new RegExp(`entry \\d+ needs cluster version ${NEXT}, and this build knows ${NOW}`),
+  const message = await untilRefused(cluster, old);
+  expect(redact(message, VERSIONS)).toMatchInlineSnapshot(
+    `"NEWER_VERSION: entry <index> needs cluster version <next>, and this build knows <now>"`,
   );
   await carriesOn(cluster, old);
 });
@@ -95,7 +103,10 @@ test('a member that is too old halts before the entry that it cannot read, and c
 test('a state that it cannot read is refused before it is installed, and is not taken for damage', async () => {
   const [cluster, old] = await left(SHORT_LOG);
   restart(old, NOW);
-  expect(await untilRefused(cluster, old)).toMatch(/the state of the others needs cluster/);
+  const message = await untilRefused(cluster, old);
+  expect(redact(message, VERSIONS)).toMatchInlineSnapshot(
+    `"NEWER_VERSION: the state of the others needs cluster version <next>, and this build knows <now>"`,
+  );
   await carriesOn(cluster, old);
 });
 

@@ -104,7 +104,9 @@ describe('the checkpoint store', () => {
     const wrong = await store.beginInstall(metaAt(50, '7,8'));
     await wrong.add([rowOf([7])]);
     expect(await wrong.finish(createDigest())).toBe(false);
-    expect(() => wrong.switchTo()).toThrow('verified');
+    expect(() => wrong.switchTo()).toThrowErrorMatchingInlineSnapshot(
+      `[AssertionError: only what was verified becomes current]`,
+    );
     await wrong.abort();
     const given = await store.beginInstall(metaAt(50, '7,8'));
     await given.abort();
@@ -149,7 +151,7 @@ describe('the checkpoint store', () => {
     const found = await openCheckpointStore(machine.disk, machine.databases, undefined);
     expect(found.damage).toContain('current-state.json');
     const missing = await openCheckpointStore(machine.disk, machine.databases, 'state-9');
-    expect(missing.damage).toContain('state-9 is missing');
+    expect(missing.damage).toMatchInlineSnapshot(`"state-9 is missing"`);
   });
 });
 

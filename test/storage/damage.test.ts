@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { MemoryDisk } from '../../src/storage/memory-disk.js';
 import type { Random } from '../../src/types/ports.js';
+import { mentioning } from '../support/errors.js';
 import {
   base,
   createRandom,
@@ -89,7 +90,7 @@ describe('a torn tail', () => {
       const torn = disk.contents(name);
       torn.fill(0, start + sector * 512, start + (sector + 1) * 512);
       const { recovered } = await recover(name, torn);
-      expect(recovered.damage).toContain(sector === 0 ? 'frame missing' : 'wrong checksum');
+      expect(recovered.damage).toMatchSnapshot(`sector ${sector}`);
     }
   });
 });
@@ -150,7 +151,7 @@ it('a lost segment is missed, also when a crash had kept the seal from the one b
   await again.log.close();
   disk.lose(newest);
   const { recovered } = await open(disk, small);
-  expect(recovered.damage).toContain('is missing');
+  expect(recovered.damage).toMatchInlineSnapshot(`"the log segment behind 1 is missing"`);
   expect(recovered.hardStateIntact).toBe(false);
 });
 
@@ -207,7 +208,9 @@ describe('a read of the log that ends early', () => {
         misread: (span, found) =>
           span.name === name && reads++ === 0 ? found.subarray(0, kept) : undefined,
       };
-      await expect(open(disk)).rejects.toThrow(`${name}: read ${kept} of ${bytes.length} bytes`);
+      await expect(open(disk)).rejects.toMatchObject({
+        message: mentioning(name, ` ${kept} `, ` ${bytes.length}`),
+      });
       disk.faults = {};
       expect(entriesOf((await open(disk)).recovered.runs)).toEqual(entries(1, 5));
     }
@@ -275,7 +278,7 @@ describe('quarantine', () => {
   it('outlives restarts, keeps the files, and ends when it is lifted', async () => {
     const disk = await quarantined();
     const first = await open(disk);
-    expect(first.recovered.damage).toContain('log segment 1');
+    expect(first.recovered.damage).toMatchInlineSnapshot(`"log segment 1: no frame at 512"`);
     expect(await disk.list()).toContain('damaged-log-000000000001.wal');
     await first.log.reset(base(100, 3), 'state-1');
     await first.log.append({ runs: [run(101, 2, 3)], hardState: vote(4) });
@@ -338,7 +341,7 @@ describe('quarantine', () => {
     await log.close();
     disk.lose(segments(await disk.list()).at(-1)!);
     const { recovered } = await open(disk);
-    expect(recovered.damage).toContain('is missing');
+    expect(recovered.damage).toMatchInlineSnapshot(`"the log segment behind 3 is missing"`);
     expect(recovered.hardStateIntact).toBe(false);
   });
 
@@ -346,6 +349,8 @@ describe('quarantine', () => {
     const { bytes, name } = await writeLog();
     const disk = await diskWith(name, bytes);
     const { recovered } = await open(disk, { memberId: '0000000000000009' as never });
-    expect(recovered.damage).toContain('another member');
+    expect(recovered.damage).toMatchInlineSnapshot(
+      `"log segment 1: segment of another member at 0"`,
+    );
   });
 });

@@ -14,6 +14,7 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished, test } fro
 import { crc32c, LOG_BLOCK_BYTES, Manifest } from '../../src/storage/level/verify.js';
 import { createLevelDatabases } from '../../src/storage/level-state-database.js';
 import { collect } from '../contract/state-database.js';
+import { redact } from '../support/redact.js';
 import { FIRST, LAST, MIDDLE, piece, tablesAdded, WHOLE } from './level-support.js';
 
 const SEEDS = 120;
@@ -92,10 +93,10 @@ describe('tables of a state', () => {
     const table = await store(100, { compression: false });
     expect(await count()).toBe(100);
     await flip(table, () => 5_000);
-    await expect(count()).rejects.toMatchObject({
-      name: 'StateDamage',
-      message: expect.stringMatching(new RegExp(`^${table}: the block at \\d+ does not match`)),
-    });
+    const failure = await count().then(() => '', String);
+    expect(redact(failure, { table, offset: /\d+/g })).toMatchInlineSnapshot(
+      `"StateDamage: <table>: the block at <offset> does not match its checksum"`,
+    );
   });
 
   it('may be compressed, by an earlier version, and are verified as far as that lets us', async () => {
@@ -113,10 +114,8 @@ describe('tables of a state', () => {
     await writeFile(at('000999.ldb'), bytes.subarray(0, 1_000));
     expect(await count()).toBe(100);
     await rm(at(table));
-    await expect(count()).rejects.toMatchObject({
-      name: 'StateDamage',
-      message: `${table} is missing`,
-    });
+    const failure = await count().then(() => '', String);
+    expect(redact(failure, { table })).toMatchInlineSnapshot(`"StateDamage: <table> is missing"`);
   });
 });
 
@@ -140,7 +139,9 @@ describe('a manifest', () => {
       expect(manifest.tables.size).toBe(2);
     }
     const lost = Buffer.concat([piece(LAST, tablesAdded(128, 129)), whole]);
-    expect(() => new Manifest().add(lost)).toThrow('incomplete');
+    expect(() => new Manifest().add(lost)).toThrowErrorMatchingInlineSnapshot(
+      `[DecodeError: a record is incomplete]`,
+    );
     expect(() =>
       new Manifest().add(Buffer.concat([piece(FIRST, tablesAdded(1, 2)), whole])),
     ).toThrow();

@@ -136,7 +136,10 @@ describe('LevelDB damage', () => {
   it('is not suspected when another holds the directory', async () => {
     const databases = createLevelDatabases(directory);
     const state = await databases.open('state-1', 'existing');
-    await expect(databases.open('state-1', 'existing')).rejects.toThrow('in use');
+    await expect(databases.open('state-1', 'existing')).rejects.toMatchObject({
+      name: 'Error',
+      cause: { cause: { code: 'LEVEL_LOCKED' } },
+    });
     await state.close();
   });
 });

@@ -146,10 +146,20 @@ describe('the log', () => {
     await log.append({ runs: [run(1, 3, 2)] });
     const append = (first: number, term: number) => () =>
       log.append({ runs: [run(first, 1, term)] });
-    expect(append(5, 2)).toThrow('behind index 3');
-    expect(append(4, 1)).toThrow('behind term 2');
-    expect(() => log.append({ truncateFrom: asIndex(9), runs: [] })).toThrow('behind the end');
-    await expect(log.trim(base(4, 2))).rejects.toThrow('past 3');
+    expect(append(5, 2)).toThrowErrorMatchingInlineSnapshot(
+      `[AssertionError: the log cannot take this: run from 5 behind index 3]`,
+    );
+    expect(append(4, 1)).toThrowErrorMatchingInlineSnapshot(
+      `[AssertionError: the log cannot take this: run of term 1 behind term 2]`,
+    );
+    expect(() =>
+      log.append({ truncateFrom: asIndex(9), runs: [] }),
+    ).toThrowErrorMatchingInlineSnapshot(
+      `[AssertionError: the log cannot take this: truncation from 9 behind the end]`,
+    );
+    await expect(log.trim(base(4, 2))).rejects.toThrowErrorMatchingInlineSnapshot(
+      `[AssertionError: the log cannot take this: base 4 past 3]`,
+    );
   });
 
   it('marks the last frame as durable when nothing follows for a while', async () => {

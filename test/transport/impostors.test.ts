@@ -50,7 +50,7 @@ describe('a member whose certificate is good for its name alone', () => {
         await until(() => expect(a.recorder.connects).toEqual([memberId('c')]));
         a.transport.setPeers(peers);
       }
-      expect((await link.ended).reason).toBe('b speaks with the id of c');
+      expect((await link.ended).reason).toMatchSnapshot();
     },
   );
 
@@ -80,7 +80,7 @@ describe('a member whose certificate is good for its name alone', () => {
     const peerAddress = `127.0.0.1:${(listener.address() as { port: number }).port}`;
     const c = await open('c', await cluster.proverOf('c'));
     c.transport.setPeers([{ id: memberId('a'), name: 'a', peerAddress }]);
-    await until(() => expect(c.said).toContain('b speaks with the id of a'));
+    expect(await c.firstRefusal()).toMatchInlineSnapshot(`"b speaks with the id of a"`);
     expect(c.recorder.connects).toEqual([]);
   });
 });
@@ -98,7 +98,9 @@ it('only who is known under its name is handed the state', async () => {
     yield { rows: new Uint8Array(), done: true };
   };
   expect(await fetch('b')).toMatchObject({ value: { done: true } });
-  await expect(fetch('c')).rejects.toThrow('c is no member here');
+  await expect(fetch('c')).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: UNAVAILABLE: checkpoint transfer: c is no member here]`,
+  );
   expect(a.recorder.requests).toHaveLength(1);
 });
 
@@ -115,8 +117,8 @@ it('whoever has the address of a dead member cannot pass on a proof that was mea
   const stranger = await LinkProxy.start({ target: a.peerAddress });
   onTestFinished(() => stranger.close());
   b.transport.setPeers([{ id: memberId('c'), name: 'c', peerAddress: stranger.address }]);
-  const why = 'b wants to speak with c, and a answers';
-  await until(() => expect(a.said).toContain(why));
+  const why = await a.firstRefusal();
+  expect(why).toMatchInlineSnapshot(`"b wants to speak with c, and a answers"`);
   await until(() => expect(b.said).toContain(why));
   const place = { index: asIndex(1), term: asTerm(1), afterKey: undefined };
   const state = b.transport.fetchCheckpoint(memberId('c'), place);

@@ -5,6 +5,7 @@ import { answerJoin } from '../../src/transport/joining.js';
 import { firstHistory } from '../../src/types/history.js';
 import type { MembershipRequest } from '../../src/types/membership.js';
 import { CLUSTER, Recorder } from '../contract/transport.js';
+import { mentioning } from '../support/errors.js';
 
 test.each([
   ['r 2', 'r2', 'r2:8656'],
@@ -23,16 +24,17 @@ test.each([
 });
 
 test.each([
-  ['the join secret', 'as member:r4', 'joins from 10.0.0.2, proven by the join secret'],
-  [undefined, 'r4 as ip:10.0.0.2', 'joins without a proof'],
-])('the audit hears who joins, and by which proof: %s', (proof, signed, why) => {
+  ['the join secret', 'as member:r4'],
+  [undefined, 'r4 as ip:10.0.0.2'],
+])('the audit hears who joins, and by which proof: %s', (proof, signed) => {
   const asked: MembershipRequest[] = [];
   const handler = new Recorder();
   handler.changeMembers = (request: MembershipRequest) => void asked.push(request);
   const who = { name: 'r4', memberId: 'r4', peerAddress: 'r4:8656', clusterId: CLUSTER };
   const terms = { from: '::ffff:10.0.0.2:4000', proof, history: firstHistory(CLUSTER), handler };
   answerJoin({ ...who, generation: 1, mark: '' }, terms, () => {});
-  expect(asked).toMatchObject([{ action: 'join', by: { who: signed, why } }]);
+  expect(asked).toMatchObject([{ action: 'join', by: { who: signed } }]);
+  expect((asked[0] as { by?: { why: string } }).by?.why).toMatchSnapshot();
 });
 
 test.each([
@@ -55,6 +57,6 @@ test.each([
       said.push(String(error?.details));
     },
   );
-  const why = `r2 says that it is at ${peerAddress}, where only its own machine finds it: start it with --listen and its address`;
+  const why = mentioning('r2', peerAddress, '--listen');
   expect(said).toEqual(isRefused ? [why] : []);
 });

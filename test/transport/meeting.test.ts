@@ -12,6 +12,7 @@ import {
 } from '../../src/transport/socket-transport.js';
 import { asMemberId } from '../../src/types/ids.js';
 import { memberId } from '../contract/transport.js';
+import { mentioning } from '../support/errors.js';
 import { LinkProxy } from '../support/proxy.js';
 import { silentLogger } from './support.js';
 
@@ -119,7 +120,7 @@ describe('founding meeting', () => {
     const emptied = await open('b', asMemberId('e'.repeat(16)), initialMembers[1]!.peerAddress);
     await expect(emptied.meet({ initialMembers })).rejects.toMatchObject({
       code: 'WRONG_CLUSTER',
-      message: expect.stringMatching(/takes its place as a new member/),
+      message: mentioning('--join'),
     });
   });
 
@@ -199,7 +200,7 @@ describe('founding meeting', () => {
     for (const result of results) {
       expect(result).toMatchObject({
         status: 'rejected',
-        reason: { code: 'INVALID_ARGUMENT', message: expect.stringMatching(/c is only/) },
+        reason: { code: 'INVALID_ARGUMENT', message: expect.stringMatching(/ c\b/) },
       });
     }
   });

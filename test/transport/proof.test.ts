@@ -19,8 +19,10 @@ import { PEER_CONNECTIONS_MAX } from '../../src/types/limits.js';
 import { CLUSTER, forward, memberId, until } from '../contract/transport.js';
 import { createAuthority } from '../support/certificates.js';
 import { mintClientOf } from '../support/credentials.js';
+import { mentioning } from '../support/errors.js';
 import { LinkProxy } from '../support/proxy.js';
 import { helloFrame, RawLink } from '../support/raw-link.js';
+import { redact } from '../support/redact.js';
 import { open, proverOf, TestSource, TlsCluster } from './support.js';
 
 const nobody = {
@@ -33,33 +35,30 @@ const nobody = {
 };
 const request = { ...nobody, generation: 1, mark: '', clusterName: '' };
 
+const CERTIFICATE_DATE = /\w{3} +\d+ [\d:]{8} \d{4} GMT/g;
+
 const askAt = (address: string, prover?: Prover) =>
   askOnce({ address, method: PEER_SERVICE.Meet, request, timeoutMs: 2_000, prover });
 
+/** Returns the error of a request that must be rejected, without the address. */
+const errorAt = (address: string, prover?: Prover) =>
+  askAt(address, prover).then(
+    () => expect.unreachable(),
+    (error) => redact(String(error), { address, date: CERTIFICATE_DATE }),
+  );
+
 describe('a port where a secret is wanted', () => {
   it.each([
-    [
-      'who has another secret',
-      proverOf('b', { secret: 'another secret' }),
-      'b has another join secret than a: start both with the same --join-secret-file',
-    ],
-    [
-      'a member of another cluster',
-      proverOf('b', { cluster: 'staging' }),
-      'b is a member of a cluster called staging, a of rollcall',
-    ],
-    [
-      'who has none',
-      undefined,
-      /^a speaks only to members of rollcall that know the join secret|: a speaks only/,
-    ],
-  ])('refuses %s, and both say why', async (_who, prover, reason) => {
+    ['who has another secret', proverOf('b', { secret: 'another secret' })],
+    ['a member of another cluster', proverOf('b', { cluster: 'staging' })],
+    ['who has none', undefined],
+  ])('refuses %s, and both say why', async (_who, prover) => {
     const a = await open('a', proverOf('a'));
     const b = await open('b', prover);
     b.transport.setPeers([a]);
-    const text = typeof reason === 'string' ? reason : expect.stringMatching(reason);
-    await until(() => expect(b.said).toContainEqual(text));
-    await until(() => expect(a.said).toContainEqual(text));
+    const reason = await a.firstRefusal();
+    expect(reason).toMatchSnapshot();
+    await until(() => expect(b.said).toContainEqual(mentioning(reason)));
     b.transport.send(a.id, [forward(1)]);
     await expect(askAt(a.peerAddress, prover)).rejects.toThrow(reason);
     expect(a.recorder.connects).toEqual([]);
@@ -70,9 +69,11 @@ describe('a port where a secret is wanted', () => {
     const a = await open('a');
     const b = await open('b', proverOf('b'));
     b.transport.setPeers([a]);
-    const text = 'b has a join secret and a has none: start both with the same --join-secret-file';
-    await until(() => expect(b.said).toContainEqual(text));
-    await until(() => expect(a.said).toContainEqual(text));
+    const reason = await a.firstRefusal();
+    expect(reason).toMatchInlineSnapshot(
+      `"b has a join secret and a has none: start both with the same --join-secret-file"`,
+    );
+    await until(() => expect(b.said).toContainEqual(reason));
   });
 
   it.each([
@@ -97,9 +98,11 @@ describe('a port where a secret is wanted', () => {
     const a = await open('a', proverOf('a', { mode: 'accept', unproven: (p) => problems.push(p) }));
     const other = proverOf('b', { mode: 'accept', secret: 'another secret' });
     expect(await askAt(a.peerAddress, other)).toMatchObject({ name: 'a' });
-    expect(problems).toEqual([
-      'b has another join secret than a: start both with the same --join-secret-file',
-    ]);
+    expect(problems).toMatchInlineSnapshot(`
+      [
+        "b has another join secret than a: start both with the same --join-secret-file",
+      ]
+    `);
     const strict = await open('a', proverOf('a'));
     await expect(askAt(strict.peerAddress, other)).rejects.toThrow(problems[0]);
   });
@@ -140,7 +143,8 @@ describe('a port where a secret is wanted', () => {
     onTestFinished(() => proxy.close());
     proxy.flipByteAt(40);
     b.transport.setPeers([{ ...a, peerAddress: proxy.address }]);
-    await until(() => expect(b.said).toContain('a frame was damaged on the way'));
+    await until(() => expect(b.said.filter(Boolean)).not.toEqual([]));
+    expect(b.said.find(Boolean)).toMatchInlineSnapshot(`"a frame was damaged on the way"`);
     await until(() => expect(a.recorder.connects).toEqual([b.id]));
   });
 
@@ -158,7 +162,7 @@ describe('a port where a secret is wanted', () => {
     b.transport.setPeers([{ id: memberId('a'), name: 'a', peerAddress }]);
     await until(() => expect(links[0]?.kinds).toContain('hello'));
     await b.transport.close();
-    expect((await links[0]!.ended).reason).toBe('the member closes its link');
+    expect((await links[0]!.ended).reason).toMatchInlineSnapshot(`"the member closes its link"`);
   });
 
   it('does not wait for ever for a proof', async () => {
@@ -166,7 +170,9 @@ describe('a port where a secret is wanted', () => {
     await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
     onTestFinished(() => void silent.close());
     const socket = connect((silent.address() as { port: number }).port, '127.0.0.1');
-    await expect(proverOf('a').dial(socket, { timeoutMs: 50 })).rejects.toThrow('no proof in time');
+    await expect(
+      proverOf('a').dial(socket, { timeoutMs: 50 }),
+    ).rejects.toThrowErrorMatchingInlineSnapshot(`[Error: no proof in time]`);
     expect(socket.destroyed).toBe(true);
   });
 });
@@ -175,31 +181,38 @@ describe('a port with TLS', () => {
   const cluster = new TlsCluster();
   const strangers = new TlsCluster();
 
-  /** Dials with that prover until both logs say why not. */
-  async function isRefused(prover: Prover | undefined, why: RegExp, there = why): Promise<void> {
+  /** Dials with that prover and snapshots the reason that each side reports. */
+  async function isRefused(
+    prover: Prover | undefined,
+    variable: Record<string, RegExp> = {},
+  ): Promise<void> {
     const a = await open('a', await cluster.proverOf('a'));
     const b = await open('b', prover);
     b.transport.setPeers([a]);
-    await until(() => expect(b.said).toContainEqual(expect.stringMatching(why)));
-    await until(() => expect(a.said).toContainEqual(expect.stringMatching(there)));
-    await expect(askAt(a.peerAddress, prover)).rejects.toThrow(why);
+    const reasons = [
+      await b.firstRefusal(),
+      await a.firstRefusal(),
+      await errorAt(a.peerAddress, prover),
+    ];
+    const [dialer, listener, request] = reasons.map((text) =>
+      redact(text, { ...variable, date: CERTIFICATE_DATE }),
+    );
+    expect({ dialer, listener, request }).toMatchSnapshot();
     expect(a.recorder.connects).toEqual([]);
   }
 
   it('refuses a certificate of another CA', async () => {
     const prover = cluster.proverWith('b', await strangers.sourceOf('b'));
-    await isRefused(prover, /certificate of [ab] is signed by a CA that is unknown here/);
+    // Neither side trusts the other, so the reason may name either member.
+    await isRefused(prover, { name: /\b[ab]\b(?! CA)/g });
   });
 
   it("refuses another member's certificate, and one of another cluster", async () => {
     const other = await cluster.sourceOf('b', await cluster.certificate('c'));
-    await isRefused(
-      cluster.proverWith('b', other),
-      /of b is that of rollcall:..rollcall.member.c:/,
-    );
+    await isRefused(cluster.proverWith('b', other));
     const staging = await cluster.certificate('b', { cluster: 'staging' });
     const foreign = cluster.proverWith('b', await cluster.sourceOf('b', staging));
-    await isRefused(foreign, /of b is that of rollcall:..staging.member.b:/);
+    await isRefused(foreign);
   });
 
   it('refuses a client of the cluster itself', async () => {
@@ -207,7 +220,9 @@ describe('a port with TLS', () => {
     const web = await mintClientOf(await authority, 'b', { cluster: name });
     const prover = cluster.proverWith('b', await cluster.sourceOf('b', web));
     const a = await open('a', await cluster.proverOf('a'));
-    await expect(askAt(a.peerAddress, prover)).rejects.toThrow(/of b is that of no member at all/);
+    expect(await errorAt(a.peerAddress, prover)).toMatchInlineSnapshot(
+      `"RollcallError: UNAVAILABLE: <address>: the certificate of b is that of no member at all: a member called b needs one for rollcall://rollcall/member/b, from \`rollcall cert member\`"`,
+    );
   });
 
   it("refuses a client's certificate, whose CA is trusted", async () => {
@@ -219,23 +234,28 @@ describe('a port with TLS', () => {
       cluster.proverWith('a', new TestSource(await cluster.certificate('a'), both)),
     );
     const prover = cluster.proverWith('b', new TestSource({ cert, key }, both));
-    await expect(askAt(a.peerAddress, prover)).rejects.toThrow('of b is that of no member at all');
+    expect(await errorAt(a.peerAddress, prover)).toMatchInlineSnapshot(
+      `"RollcallError: UNAVAILABLE: <address>: the certificate of b is that of no member at all: a member called b needs one for rollcall://rollcall/member/b, from \`rollcall cert member\`"`,
+    );
   });
 
   it('refuses a certificate that has ended', async () => {
     const ended = await cluster.sourceOf('b', await cluster.certificate('b', { days: -1 }));
-    await isRefused(cluster.proverWith('b', ended), /certificate of b ended on/);
+    await isRefused(cluster.proverWith('b', ended));
   });
 
   it('refuses whoever comes without TLS, and is understood by whoever has it alone', async () => {
-    const demand = /a speaks only to members of rollcall that show a certificate/;
-    await isRefused(undefined, demand);
-    await isRefused(proverOf('b'), demand);
+    await isRefused(undefined);
+    await isRefused(proverOf('b'));
     const a = await open('a');
     const b = await open('b', await cluster.proverOf('b'));
     b.transport.setPeers([a]);
-    await until(() => expect(b.said).toContainEqual(expect.stringMatching(/speaks without TLS/)));
-    await until(() => expect(a.said).toContainEqual('it speaks TLS, and this member does not'));
+    expect(redact(await b.firstRefusal())).toMatchInlineSnapshot(
+      `"127.0.0.1:<port> speaks without TLS: turn TLS on there, or off here, if members speak on that port at all (8656 unless another was set)"`,
+    );
+    expect(await a.firstRefusal()).toMatchInlineSnapshot(
+      `"it speaks TLS, and this member does not"`,
+    );
   });
 
   it('stays open for members, however many begin a handshake and leave it', async () => {
@@ -311,11 +331,12 @@ it.each([
   const link = new RawLink(socket);
   link.say(helloFrame({ history: firstHistory(CLUSTER), memberId: memberId('c'), name: 'c' }));
   socket.resume();
-  expect((await link.ended).reason).toMatch(/^b \(b+\) speaks as c/);
+  const { reason } = await link.ended;
+  expect(reason).toEqual(mentioning(memberId('b'), memberId('c')));
   const join = { ...request, name: 'c', memberId: memberId('c'), peerAddress: 'c:1' };
   const question = { address: a.peerAddress, method: PEER_SERVICE.Join, request: join };
   const asked = askOnce({ ...question, timeoutMs: 2_000, prover });
-  await expect(asked).rejects.toThrow(/speaks as c/);
+  await expect(asked).rejects.toThrow(reason);
 });
 
 it('survives bytes of any kind, and connections that break anywhere', async () => {

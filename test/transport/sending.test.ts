@@ -137,7 +137,9 @@ describe('frames', () => {
 
   it('are refused when they are longer than any member writes', () => {
     const long = encodeFrame('messages', [new Uint8Array(PEER_CHUNK_BYTES + 1)]);
-    expect(cut(long.subarray(0, 4)).problem).toMatch(/damaged/);
+    expect(cut(long.subarray(0, 4)).problem).toMatchInlineSnapshot(
+      `"a frame was damaged on the way"`,
+    );
   });
 
   it('hold none of the memory that they came in', async () => {
@@ -175,19 +177,21 @@ describe('frames', () => {
 describe('inlet', () => {
   it('delivers nothing before the hello, and takes only one', () => {
     const first = new Inlet(SILENT);
-    expect(first.push(Buffer.concat([PREFACE, encodeFrame('messages')]))).toMatch(/hello/);
-    expect(greeted().push(HELLO)).toMatch(/hello/);
+    expect(first.push(Buffer.concat([PREFACE, encodeFrame('messages')]))).toMatchInlineSnapshot(
+      `"hello must come first, and once"`,
+    );
+    expect(greeted().push(HELLO)).toMatchInlineSnapshot(`"hello must come first, and once"`);
   });
 
   it('takes nobody for a member who does not begin as one', () => {
     for (const said of ['GET / HTTP/1.1', 'Rollcall', 'R'])
-      expect(new Inlet(SILENT).push(Buffer.from(`${said}\r\n\r\n`))).toMatch(/as a member/);
+      expect(new Inlet(SILENT).push(Buffer.from(`${said}\r\n\r\n`))).toMatchSnapshot(said);
   });
 
   it('delivers nothing of a payload that is not messages to its end', () => {
     const good = encodePayloads([forward(1)])[0]!.bytes;
     const bad = encodeFrame('messages', [good, Uint8Array.of(255)]);
-    expect(greeted().push(bad)).toMatch(/messages/);
+    expect(greeted().push(bad)).toMatchInlineSnapshot(`"messages cannot be read"`);
   });
 
   it('reads nothing behind the end of the link', () => {
@@ -195,7 +199,9 @@ describe('inlet', () => {
     const word = { reason: 'why', isRefused: true };
     const inlet = greeted({ end: (end) => ends.push(end) });
     const more = encodeFrame('messages', [encodePayloads([forward(1)])[0]!.bytes]);
-    expect(inlet.push(Buffer.concat([encodeEnd(word), more]))).toMatch(/ended/);
+    expect(inlet.push(Buffer.concat([encodeEnd(word), more]))).toMatchInlineSnapshot(
+      `"the peer has ended the link"`,
+    );
     expect(ends).toEqual([word]);
   });
 

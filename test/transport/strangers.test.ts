@@ -53,15 +53,16 @@ function converse(frames: readonly Uint8Array[]): Promise<EndWord> {
 
 describe('the peer port', () => {
   it.each([
-    ['of another cluster', { history: firstHistory(asClusterId('d'.repeat(32))) }, /cluster/],
-    ['of a cluster with another name', { cluster: 'staging' }, /called staging, here rollcall/],
-    ['of no cluster', { history: undefined }, /cluster/],
-    ['of another protocol', { protocolVersion: PEER_PROTOCOL_VERSION + 1 }, /protocol/],
-    ['with the id of this member', { memberId: memberId('a') }, /own id/],
-  ])('refuses a member %s', async (_who, change, reason) => {
+    ['of another cluster', { history: firstHistory(asClusterId('d'.repeat(32))) }],
+    ['of a cluster with another name', { cluster: 'staging' }],
+    ['of no cluster', { history: undefined }],
+    ['of another protocol', { protocolVersion: PEER_PROTOCOL_VERSION + 1 }],
+    ['with the id of this member', { memberId: memberId('a') }],
+  ])('refuses a member %s', async (_who, change) => {
     transport.start(recorder);
     const end = await converse([hello(change), messages()]);
-    expect(end).toEqual({ isRefused: true, reason: expect.stringMatching(reason) });
+    expect(end.isRefused).toBe(true);
+    expect(end.reason).toMatchSnapshot();
     expect(recorder.received).toEqual([]);
     expect(recorder.connects).toEqual([]);
   });
@@ -74,7 +75,8 @@ describe('the peer port', () => {
 
   it('is not ready before the start', async () => {
     const end = await converse([hello({}), messages()]);
-    expect(end).toEqual({ isRefused: false, reason: 'the member is not ready' });
+    expect(end.isRefused).toBe(false);
+    expect(end.reason).toMatchInlineSnapshot(`"the member is not ready"`);
   });
 
   it('keeps one link of a member: the newest', async () => {
@@ -84,7 +86,9 @@ describe('the peer port', () => {
     const second = new RawLink(transport.address);
     onTestFinished(() => second.close());
     second.say(hello({}));
-    expect(await first).toEqual({ isRefused: false, reason: 'replaced by a newer link' });
+    const end = await first;
+    expect(end.isRefused).toBe(false);
+    expect(end.reason).toMatchInlineSnapshot(`"replaced by a newer link"`);
     await until(() => expect(second.kinds).toContain('hello'));
     second.say(messages());
     await until(() => expect(recorder.received).toHaveLength(1));

@@ -1,5 +1,5 @@
 /** Shared by the tests of the transports. */
-import { onTestFinished } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
 import { Prover } from '../../src/transport/proof/prover.js';
 import { createSocketTransport } from '../../src/transport/socket-transport.js';
 import type { CredentialSource, TlsMode } from '../../src/trust/acceptor.js';
@@ -8,7 +8,7 @@ import type { SecretMode } from '../../src/trust/join-secret.js';
 import { firstHistory } from '../../src/types/history.js';
 import type { Logger } from '../../src/types/ports.js';
 import { Secret } from '../../src/types/secret.js';
-import { CLUSTER, memberId, Recorder } from '../contract/transport.js';
+import { CLUSTER, memberId, Recorder, until } from '../contract/transport.js';
 import { mint, mintAuthority, type Pair } from '../support/credentials.js';
 
 export const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} };
@@ -101,7 +101,17 @@ interface Said {
 /** A member at a port of its own, and what it says in its log. */
 export async function open(name: string, prover?: Prover) {
   const said: string[] = [];
-  const note = ({ reason, problem }: Said): void => void said.push(reason ?? problem ?? '');
+  const refusals: string[] = [];
+  const note = ({ reason, problem, event }: Said): void => {
+    const text = reason ?? problem ?? '';
+    said.push(text);
+    if (event === 'peer.refused') refusals.push(text);
+  };
+  /** Waits for the first `peer.refused` log line and returns its reason. */
+  const firstRefusal = async (): Promise<string> => {
+    await until(() => expect(refusals).not.toEqual([]));
+    return refusals[0]!;
+  };
   const logger: Logger = { debug() {}, info: note, warn: note, error: note };
   const self = { id: memberId(name), name };
   const transport = await createSocketTransport({ listen: '127.0.0.1:0', self, logger, prover });
@@ -110,5 +120,5 @@ export async function open(name: string, prover?: Prover) {
   await transport.meet({ initialMembers: [], known: { history, founders: [], version: 10 } });
   const recorder = new Recorder();
   transport.start(recorder);
-  return { ...self, transport, recorder, said, peerAddress: transport.address };
+  return { ...self, transport, recorder, said, firstRefusal, peerAddress: transport.address };
 }

@@ -10,6 +10,7 @@ import {
 } from '../../src/transport/socket-transport.js';
 import { firstHistory } from '../../src/types/history.js';
 import { CLUSTER, forward, memberId, Recorder, until } from '../contract/transport.js';
+import { mentioning } from '../support/errors.js';
 import { helloFrame, messageFrames, RawLink } from '../support/raw-link.js';
 import { silentLogger } from './support.js';
 
@@ -50,7 +51,7 @@ it('a second process is refused while the first answers, and nothing of it is he
   await until(() => expect(isGreeted(first)).toBe(true));
   const second = speak(true);
   second.say(...something());
-  const reason = expect.stringContaining('another process is b');
+  const reason = mentioning(memberId('b'));
   expect(await second.ended).toEqual({ isRefused: true, reason });
   expect([isGreeted(second), first.end, recorder.received]).toEqual([false, undefined, []]);
   first.say(...something());
@@ -78,9 +79,12 @@ it('the process at the address of the member takes its place back from a strange
   await member.meet({ initialMembers: [], known });
   member.setPeers([{ id: memberId('a'), name: 'a', peerAddress: transport.address }]);
   member.start(new Recorder());
-  await until(() => expect(stranger.end?.reason).toContain('replaced'));
+  await until(() => expect(stranger.end).toBeDefined());
+  expect(stranger.end?.reason).toMatchInlineSnapshot(`"replaced by a newer link"`);
   const again = speak(true);
-  await until(() => expect(again.end?.reason).toContain('another process is b'));
+  await until(() =>
+    expect(again.end).toEqual({ isRefused: true, reason: mentioning(memberId('b')) }),
+  );
   await until(() => {
     member.send(memberId('a'), [forward(1)]);
     expect(recorder.received).not.toEqual([]);

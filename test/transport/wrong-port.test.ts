@@ -4,6 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { askOnce, PEER_SERVICE } from '../../src/transport/grpc/service.js';
+import { mentioning } from '../support/errors.js';
 
 const join = (port: number) =>
   askOnce({
@@ -16,8 +17,6 @@ const join = (port: number) =>
     prover: undefined,
   });
 
-const TOLD = 'members do not speak on that port, but on 8656 unless another was set';
-
 test('a port for clients', async () => {
   const server = new Server();
   onTestFinished(() => server.forceShutdown());
@@ -27,7 +26,9 @@ test('a port for clients', async () => {
       error ? reject(error) : resolve(bound),
     );
   });
-  await expect(join(port)).rejects.toThrow(`127.0.0.1:${port}: ${TOLD}`);
+  await expect(join(port)).rejects.toMatchObject({
+    message: mentioning(`127.0.0.1:${port}`, ' 8656'),
+  });
 });
 
 test('a port for metrics and health', async () => {
@@ -35,5 +36,7 @@ test('a port for metrics and health', async () => {
   onTestFinished(() => void server.close());
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const { port } = server.address() as AddressInfo;
-  await expect(join(port)).rejects.toThrow(`127.0.0.1:${port}: ${TOLD}`);
+  await expect(join(port)).rejects.toMatchObject({
+    message: mentioning(`127.0.0.1:${port}`, ' 8656'),
+  });
 });

@@ -255,7 +255,9 @@ describe('a checkpoint', () => {
   it('is refused while the one before is not drained', () => {
     const driver = new Driver();
     driver.tree.takeDirty();
-    expect(() => driver.tree.takeDirty()).toThrow('not drained');
+    expect(() => driver.tree.takeDirty()).toThrowErrorMatchingInlineSnapshot(
+      `[AssertionError: the previous frozen set is not drained]`,
+    );
   });
 });
 

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { encodeSettings } from '../../src/codec/settings.js';
 import type { SetOverride, SetSettings } from '../../src/types/command.js';
 import { NO_SETTINGS } from '../../src/types/settings.js';
+import { mentioning } from '../support/errors.js';
 import { A, bytes, create, Driver, MEMBER, register, remove, rev, set, sid } from './driver.js';
 
 const newest = { before: rev(0), limit: 100 };
@@ -160,12 +161,12 @@ describe('an override that ends by itself', () => {
     driver.ask(override({ action: 'deregister', until: driver.time + 62_000 }));
     expect(answer()).toMatchObject({
       code: 'DENIED',
-      detail: '/services/web/a was deregistered by ann (disk), for another 60 s',
+      detail: mentioning('/services/web/a', 'ann', 'disk', '60'),
     });
     driver.ask(override({ action: 'deregister', until: 0, who: '', reason: '' }));
-    expect(answer()).toMatchObject({
-      detail: '/services/web/a was deregistered by an operator, until that is lifted',
-    });
+    expect((answer() as { detail?: string }).detail).toMatchInlineSnapshot(
+      `"/services/web/a was deregistered by an operator, until that is lifted"`,
+    );
   });
 
   it('is listed in the order of names, in pages, of one service or of all', () => {

@@ -56,10 +56,11 @@ describe('a quota', () => {
   });
 
   it('says whose it is and how full', () => {
-    expect(withQuota({ nodes: 3 }).ask(create('/q/c'))).toMatchObject({
-      code: 'QUOTA_EXCEEDED',
-      detail: '/q/c: /q holds 3 nodes and 5 bytes, its quota is 3 nodes and any bytes',
-    });
+    const outcome = withQuota({ nodes: 3 }).ask(create('/q/c'));
+    expect(outcome).toMatchObject({ code: 'QUOTA_EXCEEDED' });
+    expect((outcome as { detail?: string }).detail).toMatchInlineSnapshot(
+      `"/q/c: /q holds 3 nodes and 5 bytes, its quota is 3 nodes and any bytes"`,
+    );
   });
 
   it('inside another counts in both, and the narrower one refuses', () => {
@@ -166,10 +167,11 @@ describe('a quota', () => {
         driver.ask({ kind: 'transact', guards: [], operations });
       }
     }
-    expect(driver.ask(setQuota('/big', { nodes: 1e6 }))).toMatchObject({
-      code: 'TOO_LARGE',
-      detail: expect.stringContaining('quotas on its parts first'),
-    });
+    const outcome = driver.ask(setQuota('/big', { nodes: 1e6 }));
+    expect(outcome).toMatchObject({ code: 'TOO_LARGE' });
+    expect((outcome as { detail?: string }).detail).toMatchInlineSnapshot(
+      `"/big holds more than 100000 nodes that no quota counts: set quotas on its parts first"`,
+    );
     expect(driver.ask({ kind: 'deleteTree', path: '/big' })).toMatchObject({ code: 'TOO_LARGE' });
     driver.ask(setQuota('/big/0', { nodes: 1e6 }));
     driver.ask(setQuota('/big', { nodes: 1e6 }));

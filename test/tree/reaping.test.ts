@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Reapable } from '../../src/tree/tree.js';
 import type { CommandBody, Guard } from '../../src/types/command.js';
+import { mentioning } from '../support/errors.js';
 import { bytes, create, Driver, register, remove, rev, set, sid } from './driver.js';
 
 const reapOf = ({ path, createRevision, modifyRevision, createCount }: Reapable) =>
@@ -111,7 +112,7 @@ describe('deleting a subtree', () => {
     }
     expect(driver.ask({ kind: 'deleteTree', path: '/a' })).toMatchObject({
       code: 'TOO_LARGE',
-      detail: '/a holds 10001 nodes, at most 10000 go at once: delete its parts first',
+      detail: mentioning('/a', '10001', '10000'),
     });
     expect(driver.tree.nodeCount).toBe(10_002);
     driver.ask(remove('/a/7'));

@@ -30,9 +30,11 @@ test('instances stay as suspects, each with a session that nobody can attach to;
   expect(driver.names('/services/web')).toEqual(['a', 'b']);
   expect(suspectsOf(driver)).toEqual(['web/a', 'web/b', 'api/a']);
   expect(driver.names('/locks')).toEqual([]);
+  const { label } = sessionsOf(driver)[0]!;
+  expect(label).toMatchInlineSnapshot(`"was restored from a backup"`);
   expect(sessionsOf(driver)).toMatchObject([
-    { id: before[0]!.id, label: 'was restored from a backup', timeoutMs: 60_000, detached: true },
-    { id: before[1]!.id, label: 'was restored from a backup', timeoutMs: 60_000, detached: true },
+    { id: before[0]!.id, label, timeoutMs: 60_000, detached: true },
+    { id: before[1]!.id, label, timeoutMs: 60_000, detached: true },
   ]);
   const [{ id: session }] = before as [(typeof before)[number]];
   for (const secret of [secretHash(1), secretHash(0), new Uint8Array(32)])

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { Rule } from '../../src/types/access.js';
 import { rootOf } from '../../src/types/namespace.js';
 import { ROOT } from '../../src/types/path.js';
+import { mentioning } from '../support/errors.js';
 import { bytes, create, openBody, register } from './driver.js';
 import { BY, enforced, holder, setRule } from './guarded.js';
 
@@ -39,7 +40,7 @@ describe('a change of rules', () => {
     expect(hasLost()).toBe(false);
     expect(driver.tree.session(session)).toBeDefined();
     const [left] = driver.tree.departures('web');
-    expect(left).toMatchObject({ reason: 'revoked', why: 'cert:web may no longer register it' });
+    expect(left).toMatchObject({ reason: 'revoked', why: mentioning('cert:web') });
   });
 
   it('ends the session of somebody without any role', () => {

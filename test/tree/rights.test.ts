@@ -4,6 +4,7 @@ import { TreeState } from '../../src/tree/state.js';
 import type { Rule } from '../../src/types/access.js';
 import type { CommandBody } from '../../src/types/command.js';
 import { RULES_MAX } from '../../src/types/limits.js';
+import { mentioning } from '../support/errors.js';
 import { A, bytes, create, openBody, register, remove, rev, set, setQuota, sid } from './driver.js';
 import { BY, enforced, Guarded, holder, ROOT_USER, setRule } from './guarded.js';
 
@@ -107,9 +108,10 @@ describe('somebody has the roles', () => {
     expect(driver.tree.rights.token('ci')).toEqual({ ...token, roles: ['caller'] });
     driver.ask({ kind: 'removeRule', what: 'holder', name: 'token:ci', ...BY });
     expect(driver.tree.rights.token('ci')).toBeUndefined();
-    expect(driver.ask(setRule('token:ci', holder('caller')))).toMatchObject({
-      detail: expect.stringContaining('there is no token "ci"'),
-    });
+    const outcome = driver.ask(setRule('token:ci', holder('caller')));
+    expect((outcome as { detail?: string }).detail).toMatchInlineSnapshot(
+      `"there is no token "ci": make it with these roles"`,
+    );
   });
 });
 
@@ -252,7 +254,7 @@ it('whoever lacks a grant is told the same, whether the node is there or not', (
   );
   expect(there).toEqual({
     ...{ type: 'refused', code: 'DENIED', position: 0 },
-    detail: 'cert:me lacks "write /config"',
+    detail: mentioning('cert:me', 'write /config'),
   });
   expect(JSON.stringify(absent)).toBe(JSON.stringify(there).replace('/config', '/konfig'));
 });

@@ -10,6 +10,7 @@ import type {
   TransactOperation,
   TreeOperation,
 } from '../../src/types/command.js';
+import { mentioning } from '../support/errors.js';
 import { bytes, create, Driver, remove, rev, set, sid } from './driver.js';
 
 const transact = (operations: TransactOperation[], guards: Guard[] = []): Transact => ({
@@ -233,6 +234,6 @@ describe('numbers that a node had elsewhere', () => {
     const problem = (createCount: number) =>
       validateBody(transact([raise('/a', 0, createCount)]))?.message;
     expect(problem(9_999_999_999)).toBeUndefined();
-    expect(problem(10_000_000_000)).toMatch('createCount must be at most 9999999999');
+    expect(problem(10_000_000_000)).toEqual(mentioning('createCount', '9999999999'));
   });
 });

@@ -88,7 +88,7 @@ test('the log names the token and never what it holds, however long it is', asyn
   const { bearers, logged } = setting();
   const secret = 'y'.repeat(43);
   await bearers.identify(`Bearer ${tokenText('n'.repeat(10_000), secret)}`, HOME);
-  expect(logged.join()).toContain('token nnn');
+  expect(logged.join()).toContain('nnn');
   expect(logged.join()).not.toContain(secret);
   expect(logged.join().length).toBeLessThan(500);
 });

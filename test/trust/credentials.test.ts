@@ -10,8 +10,10 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type CredentialFiles, readCredentials } from '../../src/trust/credentials.js';
 import { identitiesOf } from '../../src/trust/identity.js';
 import { CertificateFolder, mint, mintAuthority, type Pair } from '../support/credentials.js';
+import { errorWith } from '../support/errors.js';
 import { needs } from '../support/needs.js';
 import { opensslMissing } from '../support/openssl.js';
+import { redact } from '../support/redact.js';
 
 const NEW_KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes'];
 const r1 = { cluster: 'demo', member: 'r1' };
@@ -29,6 +31,19 @@ afterAll(() => folder[Symbol.dispose]());
 
 const read = (changed: Partial<CredentialFiles>, now = Date.now(), member = r1) =>
   readCredentials({ ...files, ...changed }, now, member);
+
+/** Expects INVALID_ARGUMENT and returns the message without the directory and dates. */
+async function refusalOf(reading: Promise<unknown>): Promise<string> {
+  await expect(reading).rejects.toThrow(errorWith('INVALID_ARGUMENT'));
+  const date = /\w{3} +\d+ [\d:]{8} \d{4} GMT/g;
+  return redact(
+    await reading.then(
+      () => '',
+      (error: Error) => error.message,
+    ),
+    { dir: folder.path, date },
+  );
+}
 
 it('good files are read, with who they are and until when', async () => {
   const { cert, key, ca: trusted, identities, endsAt } = await read({});
@@ -55,43 +70,62 @@ it('one file may hold both the certificate and its key', async () => {
 
 describe('refused with the way out:', () => {
   const DAY_MS = 86_400_000;
-  const refused = (changed: Partial<CredentialFiles>, text: RegExp) =>
-    expect(read(changed)).rejects.toMatchObject({
-      code: 'INVALID_ARGUMENT',
-      message: expect.stringMatching(text),
-    });
 
   it('files that are missing, empty, too large, or none', async () => {
-    await refused({ cert: join(folder.path, 'none') }, /none is not there/);
+    expect(await refusalOf(read({ cert: join(folder.path, 'none') }))).toMatchInlineSnapshot(
+      `"INVALID_ARGUMENT: <dir>/none is not there"`,
+    );
     const [cert, key] = [join(folder.path, 'r1.crt'), join(folder.path, 'r1.key')];
-    await refused({ cert, key }, /r1.crt is not there; .*r1.key is not there/);
-    await refused({ key: folder.path }, /is not a file/);
-    await refused({ ca: folder.write('empty', '') }, /empty holds no certificate: it must be PEM/);
-    await refused({ ca: folder.write('big', 'x'.repeat(2 ** 20 + 1)) }, /no file of certificates/);
-    await refused({ key: files.cert }, /holds no key: it must be PEM/);
+    expect(await refusalOf(read({ cert, key }))).toMatchInlineSnapshot(
+      `"INVALID_ARGUMENT: <dir>/r1.crt is not there; <dir>/r1.key is not there"`,
+    );
+    expect(await refusalOf(read({ key: folder.path }))).toMatchInlineSnapshot(
+      `"INVALID_ARGUMENT: <dir> is not a file"`,
+    );
+    expect(await refusalOf(read({ ca: folder.write('empty', '') }))).toMatchInlineSnapshot(
+      `"INVALID_ARGUMENT: <dir>/empty holds no certificate: it must be PEM, -----BEGIN CERTIFICATE-----"`,
+    );
+    expect(
+      await refusalOf(read({ ca: folder.write('big', 'x'.repeat(2 ** 20 + 1)) })),
+    ).toMatchInlineSnapshot(
+      `"INVALID_ARGUMENT: <dir>/big has 1048577 bytes: this is no file of certificates"`,
+    );
+    expect(await refusalOf(read({ key: files.cert }))).toMatchInlineSnapshot(
+      `"INVALID_ARGUMENT: <dir>/own.crt holds no key: it must be PEM, -----BEGIN PRIVATE KEY-----"`,
+    );
   });
 
   it('damaged certificates and keys', async () => {
     const cut = (text: string) => text.replace(/\n.{30}/, '\n');
-    await refused({ cert: folder.write('cut', cut(own.cert)) }, /certificate 1 of 1 is damaged/);
-    await refused({ key: folder.write('cut', cut(own.key)) }, /the key is damaged/);
+    expect(
+      await refusalOf(read({ cert: folder.write('cut', cut(own.cert)) })),
+    ).toMatchInlineSnapshot(`"INVALID_ARGUMENT: <dir>/cut: certificate 1 of 1 is damaged"`);
+    expect(await refusalOf(read({ key: folder.write('cut', cut(own.key)) }))).toMatchInlineSnapshot(
+      `"INVALID_ARGUMENT: <dir>/cut: the key is damaged"`,
+    );
   });
 
   it('the key of another certificate, as in the middle of a renewal', async () => {
     const other = await mint(ca, 'r1');
-    const text = /is not the key of .*own\.crt: take both from the same renewal/;
-    await refused({ key: folder.write('other.key', other.key) }, text);
+    const key = folder.write('other.key', other.key);
+    expect(await refusalOf(read({ key }))).toMatchInlineSnapshot(
+      `"INVALID_ARGUMENT: <dir>/other.key is not the key of <dir>/own.crt: take both from the same renewal"`,
+    );
   });
 
   it('the CA of another cluster: all members may get it at once, and none would be let in again', async () => {
     const other = await mintAuthority('demo', 10);
     const trusted = folder.write('other-ca.crt', other.cert);
-    await refused({ ca: trusted }, /own\.crt is signed by no CA of .*other-ca\.crt: .*this member/);
+    expect(await refusalOf(read({ ca: trusted }))).toMatchInlineSnapshot(
+      `"INVALID_ARGUMENT: <dir>/own.crt is signed by no CA of <dir>/other-ca.crt: others with that file would refuse this member. While a CA is replaced, both stand there"`,
+    );
   });
 
   it('a chain in the wrong order', async () => {
     const chain = folder.write('chain', ca.cert + own.cert);
-    await refused({ cert: chain }, /the certificate of the key is number 2: put it first/);
+    expect(await refusalOf(read({ cert: chain }))).toMatchInlineSnapshot(
+      `"INVALID_ARGUMENT: <dir>/chain: the certificate of the key is number 2: put it first"`,
+    );
   });
 
   it('a key with a passphrase', async () => {
@@ -99,22 +133,32 @@ describe('refused with the way out:', () => {
     const locked = { cipher: 'aes-256-cbc', passphrase: 'secret', format: 'pem' } as const;
     for (const type of ['pkcs8', 'sec1'] as const) {
       const key = folder.write(type, privateKey.export({ ...locked, type }).toString());
-      await refused({ key }, /is locked by a passphrase: unlock it with `openssl pkey`/);
+      await expect(read({ key })).rejects.toThrow(
+        errorWith('INVALID_ARGUMENT', key, 'openssl pkey'),
+      );
     }
   });
 
   it('dates that are over or yet to come', async () => {
     const later = read({}, Date.now() + 2 * DAY_MS);
-    await expect(later).rejects.toThrow(/own\.crt: it ended on .*: make a new one/);
+    expect(await refusalOf(later)).toMatchInlineSnapshot(
+      `"INVALID_ARGUMENT: <dir>/own.crt: it ended on <date>: make a new one"`,
+    );
     const earlier = read({}, Date.now() - 2 * DAY_MS);
-    await expect(earlier).rejects.toThrow(/own\.crt: it begins on .*: look at the clock/);
+    expect(await refusalOf(earlier)).toMatchInlineSnapshot(
+      `"INVALID_ARGUMENT: <dir>/own.crt: it begins on <date>: look at the clock of this machine"`,
+    );
   });
 
   it('trusted certificates that are no CA, or have all ended', async () => {
     const leaf = folder.write('leaf', ca.cert + own.cert);
-    await refused({ ca: leaf }, /O=demo, CN=r1 is not a CA/);
+    expect(await refusalOf(read({ ca: leaf }))).toMatchInlineSnapshot(
+      `"INVALID_ARGUMENT: <dir>/leaf: O=demo, CN=r1 is not a CA: put only certificates of CAs there"`,
+    );
     const ended = await mintAuthority('demo', -0.01);
-    await refused({ ca: folder.write('ended', ended.cert) }, /ended: it ended on/);
+    expect(await refusalOf(read({ ca: folder.write('ended', ended.cert) }))).toMatchInlineSnapshot(
+      `"INVALID_ARGUMENT: <dir>/ended: it ended on <date>: make a new one"`,
+    );
     const both = folder.write('both', ended.cert + ca.cert);
     await expect(read({ ca: both })).resolves.toBeDefined();
   });
@@ -122,7 +166,12 @@ describe('refused with the way out:', () => {
   it('the certificate of another member, or of another cluster', async () => {
     const other = read({}, Date.now(), { cluster: 'demo', member: 'r2' });
     await expect(other).rejects.toThrow(
-      'own.crt is a certificate of rollcall://demo/member/r1: it must name rollcall://demo/member/r2',
+      errorWith(
+        'INVALID_ARGUMENT',
+        'own.crt',
+        'rollcall://demo/member/r1',
+        'rollcall://demo/member/r2',
+      ),
     );
     await expect(read({}, Date.now(), { cluster: 'prod', member: 'r1' })).rejects.toThrow('/r1');
   });
@@ -182,11 +231,13 @@ describe('a CA made by openssl', () => {
       identities: [r1],
     });
     const nobody = sign('DNS:r1.example', 'serverAuth,clientAuth');
-    await expect(readCredentials(nobody, Date.now(), r1)).rejects.toThrow(
-      'certificate of no member',
+    expect(await refusalOf(readCredentials(nobody, Date.now(), r1))).toMatchInlineSnapshot(
+      `"INVALID_ARGUMENT: <dir>/r1.crt is a certificate of no member: it must name rollcall://demo/member/r1"`,
     );
     const half = sign('URI:rollcall://demo/member/r1', 'serverAuth');
-    await expect(readCredentials(half, Date.now(), r1)).rejects.toThrow('usage lacks clientAuth');
+    await expect(readCredentials(half, Date.now(), r1)).rejects.toThrow(
+      errorWith('INVALID_ARGUMENT', 'clientAuth'),
+    );
   });
 
   it('makes good certificates by the recipe of the document', async (context) => {

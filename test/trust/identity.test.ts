@@ -8,6 +8,7 @@ import {
   memberUri,
   proves,
 } from '../../src/trust/identity.js';
+import { errorWith } from '../support/errors.js';
 
 const r1 = { cluster: 'demo', member: 'r1' };
 
@@ -33,7 +34,9 @@ describe('names', () => {
     ['demo', ''],
     ['demo', 'r1\n'],
   ])('cluster "%s" and member "%s" are refused, made or read', (cluster, member) => {
-    expect(() => memberUri({ cluster, member })).toThrow(/INVALID_ARGUMENT: the name of a/);
+    expect(() => memberUri({ cluster, member })).toThrow(
+      errorWith('INVALID_ARGUMENT', cluster === 'demo' ? member : cluster),
+    );
     expect(identitiesOf(`URI:rollcall://${cluster}/member/${member}`)).toEqual([]);
   });
 });
@@ -49,7 +52,9 @@ describe('a client', () => {
   });
 
   it('follows the same rules', () => {
-    expect(() => clientUri({ cluster: 'demo', client: 'a b' })).toThrow(/the name of a client/);
+    expect(() => clientUri({ cluster: 'demo', client: 'a b' })).toThrow(
+      errorWith('INVALID_ARGUMENT', 'client', 'a b'),
+    );
     expect(clientsOf('URI:rollcall://demo/client/a b')).toEqual([]);
   });
 });

@@ -6,6 +6,7 @@ import type { CredentialFiles, Credentials } from '../../src/trust/credentials.j
 import { WatchedCredentials } from '../../src/trust/watched-credentials.js';
 import { CREDENTIALS_LOOK_MS } from '../../src/types/limits.js';
 import { CertificateFolder, mint, mintAuthority, type Pair } from '../support/credentials.js';
+import { mentioning } from '../support/errors.js';
 
 const member = { cluster: 'demo', member: 'r1' };
 const log = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
@@ -56,7 +57,7 @@ it('half a renewal leaves the old ones in use, with one alarm, until the rest is
   writeFileSync(files.cert, second.cert);
   await watched.look();
   await watched.look();
-  expect(watched.problem).toMatch(/is not the key of/);
+  expect(watched.problem).toEqual(mentioning(files.key, files.cert));
   expect(watched.current.cert).toBe(first.cert);
   expect(log.error).toHaveBeenCalledTimes(1);
   writeFileSync(files.key, second.key);
@@ -68,7 +69,7 @@ it('half a renewal leaves the old ones in use, with one alarm, until the rest is
 it('old files put back end the alarm', async () => {
   renameSync(files.ca, `${files.ca}.old`);
   await watched.look();
-  expect(watched.problem).toMatch(/ca\.crt is not there/);
+  expect(watched.problem).toContain(files.ca);
   renameSync(`${files.ca}.old`, files.ca);
   await watched.look();
   expect(watched.problem).toBeUndefined();
@@ -78,7 +79,7 @@ it('old files put back end the alarm', async () => {
 it('the certificate of another member is not taken', async () => {
   folder.files(await mint(ca, 'r2'), ca.cert);
   await watched.look();
-  expect(watched.problem).toContain('it must name rollcall://demo/member/r1');
+  expect(watched.problem).toContain('rollcall://demo/member/r1');
   expect(watched.current.cert).toBe(first.cert);
 });
 

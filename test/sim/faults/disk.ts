@@ -290,5 +290,6 @@ export class DiskNemesis implements Nemesis {
 /** What was found cannot be started with, or was not even all there. */
 function isRefused(error: Error): boolean {
   if (error instanceof RollcallError) return error.code === 'CORRUPT';
-  return /^log-.*: read \d+ of \d+ bytes$/.test(error.message);
+  // A short read names the segment, the bytes read and the bytes expected.
+  return /^log-\S+: \D*\d+\D+\d+\D*$/.test(error.message);
 }

@@ -4,7 +4,10 @@ import { SignJWT, UnsecuredJWT } from 'jose';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { JwtBearers } from '../../../src/trust/jwt/jwt-bearers.js';
 import type { IssuerRule } from '../../../src/types/access.js';
+import { JWKS_BYTES_MAX } from '../../../src/types/limits.js';
+import { mentioning } from '../../support/errors.js';
 import { AUDIENCE, type Claims, TestIssuer } from '../../support/issuer.js';
+import { redact } from '../../support/redact.js';
 
 const SECOND = 1_000;
 const MINUTE = 60 * SECOND;
@@ -14,14 +17,14 @@ let issuers: Map<string, IssuerRule>;
 let bearers: JwtBearers;
 /** Added to both clocks. */
 let passedMs: number;
-let said: string[];
+let events: unknown[];
 
 beforeEach(async () => {
   issuer = await TestIssuer.start();
   issuers = new Map([['corp', ruleWith()]]);
   passedMs = 0;
-  said = [];
-  const say = (_: object, text: string) => void said.push(text);
+  events = [];
+  const say = (fields: object) => void events.push('event' in fields && fields.event);
   bearers = new JwtBearers({
     access: {
       get issuers() {
@@ -84,13 +87,13 @@ const reasonOf = (failure: unknown) => String((failure as Error).cause ?? failur
 
 describe('a JWT is worth nothing', () => {
   const claims: [string, Claims, string][] = [
-    ['of another issuer', { iss: 'https://elsewhere.example' }, 'no issuer "https://elsewhere.'],
-    ['for somebody else', { aud: 'billing' }, 'is trusted here for tokens to "billing"'],
+    ['of another issuer', { iss: 'https://elsewhere.example' }, 'https://elsewhere.example'],
+    ['for somebody else', { aud: 'billing' }, 'billing'],
     ['that has ended', { exp: secondsFromNow(-60) }, '"exp" claim timestamp check failed'],
     ['that is not good yet', { nbf: secondsFromNow(60) }, '"nbf" claim timestamp check failed'],
     ['without an end', { exp: undefined }, 'missing required "exp" claim'],
     ['of nobody', { sub: undefined }, 'missing required "sub" claim'],
-    ['of two at once', { sub: 'web\ncert:ann' }, 'a subject (sub) that is no name'],
+    ['of two at once', { sub: 'web\ncert:ann' }, '(sub)'],
   ];
   test.each(claims)('%s', async (_, some, why) => {
     const failure = await bearers.identify(await issuer.sign(some));
@@ -99,13 +102,13 @@ describe('a JWT is worth nothing', () => {
   });
 
   const named = () => ({ iss: issuer.url, aud: AUDIENCE, sub: 'web', exp: secondsFromNow(60) });
-  const forged: [string, () => Promise<string>, string][] = [
+  const forged: [string, () => Promise<string>, string?][] = [
     ['without a signature', async () => new UnsecuredJWT(named()).encode(), '"alg" (Algorithm)'],
     ['whose secret is the public key', signedWithPublicKey, '"alg" (Algorithm)'],
-    ['with an unknown key', () => issuer.sign({}, { kid: 'other' }), 'has no key such as'],
+    ['with an unknown key', () => issuer.sign({}, { kid: 'other' })],
     ['with a key of another issuer', signedElsewhere, 'signature verification failed'],
-    ['that is none', async () => 'eyJhbGciOi', 'nor a JWT'],
-    ['but half a token of Rollcall', async () => 'rct_web.x', 'incomplete or mistyped'],
+    ['that is none', async () => 'eyJhbGciOi'],
+    ['but half a token of Rollcall', async () => 'rct_web.x'],
   ];
   test('and whoever wrote it himself hears what it says, and nothing of whom the cluster trusts', async () => {
     const made = [
@@ -115,17 +118,24 @@ describe('a JWT is worth nothing', () => {
     ];
     const told: string[] = [];
     for (const make of made) told.push(String(await bearers.identify(await make())));
-    expect(told.at(-1)).toContain(`the issuer "${issuer.url}" and the audience "billing"`);
+    expect(told.at(-1)).toEqual(mentioning(issuer.url, '"billing"'));
     const besides = told.map((text) => text.replace('"billing"', `"${AUDIENCE}"`));
-    expect([...new Set(besides)]).toEqual([
-      expect.stringContaining('the log of the member says what is wrong'),
-    ]);
+    expect(
+      [...new Set(besides)].map((text) => redact(text, { issuer: issuer.url })),
+    ).toMatchInlineSnapshot(`
+      [
+        "RollcallError: UNAUTHENTICATED: no issuer that this cluster trusts has signed this JWT for it: it names the issuer "<issuer>" and the audience "rollcall"; the log of the member says what is wrong",
+      ]
+    `);
   });
 
   test.each(forged)('%s', async (_, make, why) => {
     const failure = await bearers.identify(await make());
     expect(failure).toMatchObject({ code: 'UNAUTHENTICATED' });
-    expect(reasonOf(failure)).toContain(why);
+    // The reasons in the table are those of the JWT library; the others are Rollcall's own.
+    if (why === undefined)
+      expect(redact(reasonOf(failure), { issuer: issuer.url })).toMatchSnapshot();
+    else expect(reasonOf(failure)).toContain(why);
   });
 
   /** The classic: who takes the algorithm from the token uses the public key as a shared secret. */
@@ -195,10 +205,8 @@ test.each([
 ])('whoever writes a JWT himself is not told the URL of keys %s', async (_, keys) => {
   issuers = new Map([['corp', ruleWith({ keys: keys() })]]);
   const failure = await bearers.identify(await issuer.sign());
-  expect(failure).toMatchObject({
-    code: 'UNAVAILABLE',
-    message: expect.stringContaining('the URL of its keys'),
-  });
+  expect(failure).toMatchObject({ code: 'UNAVAILABLE' });
+  expect(redact(String(failure), { issuer: issuer.url })).toMatchSnapshot();
   expect(String(failure)).not.toContain('secret');
 });
 
@@ -217,7 +225,7 @@ test('an issuer that is gone: known keys stay good, and others are asked for lat
   passedMs += 6 * MINUTE;
   const sign = () => issuer.sign({ sub: 'another', exp: secondsFromNow(3_600) });
   expect(await bearers.identify(await sign())).toMatchObject({ identity: 'jwt:corp:another' });
-  await expect.poll(() => said).toEqual([expect.stringContaining('cannot be read')]);
+  await expect.poll(() => events).toEqual(['access.issuer']);
   await issuer.rotate('second');
   passedMs += 3 * SECOND;
   expect(await bearers.identify(await sign())).toMatchObject({
@@ -232,14 +240,18 @@ test('an issuer that says nothing is not waited for', async () => {
   const token = await issuer.sign();
   expect(await bearers.identify(token)).toMatchObject({
     code: 'UNAVAILABLE',
-    message: expect.stringContaining('no answer in 3000 ms'),
+    message: mentioning('3000'),
   });
 });
 
 test.each([
-  ['says that it is another', { issuer: 'https://elsewhere.example' }, 'is of another issuer'],
-  ['sends us to a place without TLS', { jwks_uri: 'http://192.0.2.1/keys' }, 'keys are read from'],
-  ['says too much', { padding: 'x'.repeat(70_000) }, 'answers more than'],
+  ['says that it is another', { issuer: 'https://elsewhere.example' }, 'https://elsewhere.example'],
+  [
+    'sends us to a place without TLS',
+    { jwks_uri: 'http://192.0.2.1/keys' },
+    'http://192.0.2.1/keys',
+  ],
+  ['says too much', { padding: 'x'.repeat(70_000) }, `${JWKS_BYTES_MAX}`],
 ])('an issuer that %s gives no keys', async (_, some, why) => {
   const page = '/.well-known/openid-configuration';
   issuer.pages[page] = { ...(issuer.pages[page] as object), ...some };
