@@ -3,7 +3,12 @@
  * what to do about it, and an exit code. The table is total: a new error code without advice does not
  * compile. Nothing here prints.
  */
-import { type ErrorCode, isRollcallError, type RollcallError } from '../types/errors.js';
+import {
+  type ErrorCode,
+  type ErrorReason,
+  isRollcallError,
+  type RollcallError,
+} from '../types/errors.js';
 
 export const EXIT = {
   ok: 0,
@@ -157,8 +162,8 @@ export function describeFailure(error: unknown, where: string): Advice & Pick<Er
 }
 
 /** What helps, and with which code a command ends for it. */
-export function adviceOn({ code, message }: RollcallError): Advice {
-  const cause = causeOf(code, message);
+export function adviceOn({ code, reason, message }: RollcallError): Advice {
+  const cause = causeOf(code, message, reason);
   // A code from a newer member has no row here.
   const remedy = cause?.remedy ?? REMEDIES[code] ?? REMEDIES.INTERNAL;
   return { remedy, exitCode: cause?.isUsage ? EXIT.usage : (EXIT_CODES[code] ?? EXIT.failure) };
@@ -186,8 +191,15 @@ function systemErrorIn(error: unknown): NodeJS.ErrnoException | undefined {
 interface Cause {
   /** Of a RollcallError, or as the system has it. */
   readonly code: string;
-  /** In the text of the failure. Left out: each with that code. */
+  /** Omitted: any reason. */
+  readonly reason?: ErrorReason;
+  /**
+   * Matches the message. Only for text of the operating system, and for refusals of the replicated
+   * state machine, which stores no reason. Omitted: any message.
+   */
   readonly says?: RegExp;
+  /** Applies only where a command selects it with `withRemedy`. */
+  readonly isContextual?: true;
   readonly remedy: string;
   /** The command line is to be changed. */
   readonly isUsage?: true;
@@ -197,22 +209,22 @@ interface Cause {
 export const CAUSES = {
   unknownRule: {
     code: 'NO_NODE',
-    says: /: (token|role|holder|issuer) .* does not exist/,
+    isContextual: true,
     remedy: 'see who and what there is with `rollcall access list`',
   },
   unknownNamespace: {
     code: 'NO_NODE',
-    says: /: namespace .* does not exist/,
+    isContextual: true,
     remedy: 'see which there are with `rollcall namespace list`',
   },
   existingNamespace: {
     code: 'NODE_EXISTS',
-    says: /: namespace .* exists already/,
+    isContextual: true,
     remedy: 'use it with --namespace, or choose another name',
   },
   unknownToken: {
     code: 'INVALID_ARGUMENT',
-    says: /there is no token "/,
+    isContextual: true,
     remedy: 'make it with `rollcall access token create NAME --role ROLE`',
   },
   showedNothing: {
@@ -230,49 +242,49 @@ export const CAUSES = {
   },
   withoutTls: {
     code: 'UNAUTHENTICATED',
-    says: /speaks TLS only/,
+    reason: 'TLS_REQUIRED',
     remedy: 'name the file of the CA with --ca, or in ROLLCALL_CA',
   },
   tokenInClear: {
     code: 'INVALID_ARGUMENT',
     // What the SDK says instead of showing a token to everybody on the way.
-    says: /the token would go to/,
+    reason: 'PLAINTEXT_TOKEN',
     remedy:
       'name the file of the CA with --ca; add --insecure only where the network keeps strangers away',
     isUsage: true,
   },
   unusableFiles: {
     code: 'INVALID_ARGUMENT',
-    says: /option tls, .* cannot be used/,
+    reason: 'INVALID_TLS_OPTIONS',
     remedy:
       'check the files that --ca, --cert and --key name, or ROLLCALL_CA, ROLLCALL_CERT and ROLLCALL_KEY',
     isUsage: true,
   },
   tokenEnded: {
     code: 'UNAUTHENTICATED',
-    says: /: token \S+ ended/,
+    reason: 'TOKEN_EXPIRED',
     remedy: 'an admin makes another with `rollcall access token create NAME --role ROLE`',
   },
   clientCertificateEnded: {
     code: 'UNAUTHENTICATED',
-    says: /the certificate of this client ended/,
+    reason: 'CLIENT_CERTIFICATE_EXPIRED',
     remedy: 'make another with `rollcall cert client NAME`, where the key of the CA is',
   },
   memberCertificateEnded: {
     code: 'UNAVAILABLE',
-    says: /certificate .* has ended/,
+    reason: 'SERVER_CERTIFICATE_EXPIRED',
     remedy:
       'make another with `rollcall cert member NAME --renew`, where the key of the CA is, and bring it to that member: it takes it without a restart',
   },
   otherHost: {
     code: 'UNAVAILABLE',
-    says: /its certificate is for .*, and not for/,
+    reason: 'HOSTNAME_MISMATCH',
     remedy:
       'if a member runs there, use a name or an address that its certificate has, or make it another with all of them: `rollcall cert member NAME --renew --host HOST`',
   },
   otherCa: {
     code: 'UNAVAILABLE',
-    says: /signed by a CA that is not trusted here/,
+    reason: 'UNKNOWN_CA',
     remedy:
       'name the CA of this cluster with --ca or ROLLCALL_CA, and look at what its files say with `rollcall cert show`',
   },
@@ -295,6 +307,21 @@ export const CAUSES = {
 
 const ALL: readonly Cause[] = Object.values(CAUSES);
 
-export function causeOf(code: string, text: string): Cause | undefined {
-  return ALL.find((cause) => cause.code === code && (cause.says?.test(text) ?? true));
+export function causeOf(code: string, text: string, reason?: ErrorReason): Cause | undefined {
+  return ALL.find(
+    (cause) =>
+      cause.code === code &&
+      !cause.isContextual &&
+      (cause.reason === undefined || cause.reason === reason) &&
+      (cause.says?.test(text) ?? true),
+  );
+}
+
+/** A `catch` handler for a request for which the code of `cause` has only that one meaning. */
+export function withRemedy({ code, remedy }: Cause): (error: unknown) => never {
+  return (error) => {
+    if (!isRollcallError(error) || error.code !== code) throw error;
+    const { message, exitCode } = describeFailure(error, '');
+    throw new Exit(exitCode, message, remedy);
+  };
 }

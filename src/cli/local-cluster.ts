@@ -142,9 +142,9 @@ function startChild(
     args: [MAIN, 'serve', ...Object.entries(flags).flat(), ...more, '--exit-with-parent'],
     env: withoutSettings(process.env),
     onErrorLine: (line) => options.onLog?.(line),
-    onExit: (how, restartInMs) => {
+    onExit: (how, restartInMs, exitCode) => {
       if (restartInMs === undefined) return;
-      if (!start.isOver && how.startsWith('exit ')) {
+      if (!start.isOver && exitCode !== null) {
         start.refused ??= name;
         void child.stop();
         return;
@@ -501,7 +501,7 @@ export interface SupervisedOptions {
   /** Of its stderr. What it says while it ends on our word is of no interest. */
   readonly onErrorLine?: (line: string) => void;
   readonly onMessage?: (message: unknown) => void;
-  readonly onExit?: (how: string, restartInMs: number | undefined) => void;
+  readonly onExit?: (how: string, restartInMs: number | undefined, exitCode: number | null) => void;
   /** Told instead of a fixed backoff: after how long to start again; undefined: never. */
   readonly restartAfterMs?: () => number | undefined;
 }
@@ -533,9 +533,13 @@ export class Supervised {
     const child = spawn(process.execPath, [...this.#options.args], this.#spawnOptions());
     this.#child = child;
     this.#ended = new Promise((resolve) => {
-      child.once('error', (error) => this.#gone(child, error.message, resolve));
+      child.once('error', (error) =>
+        this.#gone(child, { how: error.message, code: null }, resolve),
+      );
       // With the last line that it wrote, which says why it ended.
-      child.once('close', (code, signal) => this.#gone(child, signal ?? `exit ${code}`, resolve));
+      child.once('close', (code, signal) =>
+        this.#gone(child, { how: signal ?? `exit ${code}`, code }, resolve),
+      );
     });
     // The pipe breaks with the child, which is no news.
     child.stdin?.on('error', () => {});
@@ -570,12 +574,16 @@ export class Supervised {
     };
   }
 
-  #gone(child: ChildProcess, how: string, resolve: () => void): void {
+  #gone(
+    child: ChildProcess,
+    { how, code }: { how: string; code: number | null },
+    resolve: () => void,
+  ): void {
     if (this.#child !== child) return;
     this.#child = undefined;
     resolve();
     const delayMs = this.#stopping ? undefined : this.#nextDelay();
-    this.#options.onExit?.(how, delayMs);
+    this.#options.onExit?.(how, delayMs, code);
     if (delayMs !== undefined) this.#timer = setTimeout(() => this.start(), delayMs);
   }
 

@@ -52,7 +52,7 @@ function openWith({ tls, namespace, log }: ClientTerms, token: ShownToken): Chan
   } catch (cause) {
     const why = isRollcallError(cause) ? plainText(cause) : (cause as Error).message;
     const text = `option tls, or ROLLCALL_CA and the like, cannot be used: ${why}`;
-    throw new RollcallError('INVALID_ARGUMENT', text, { cause });
+    throw new RollcallError('INVALID_ARGUMENT', text, { cause, reason: 'INVALID_TLS_OPTIONS' });
   }
 }
 

@@ -1,5 +1,5 @@
 /** The public surface of the SDK, listed by hand. Importing it opens nothing. */
-export type { ErrorCode, ErrorOptions, FailureOutcome } from '../types/errors.js';
+export type { ErrorCode, ErrorOptions, ErrorReason, FailureOutcome } from '../types/errors.js';
 export { isRollcallError, RollcallError } from '../types/errors.js';
 export type { Cause, EventType } from '../types/event.js';
 export type { Instance, InstanceSpec, InstanceState, LeaveReason } from '../types/instance.js';

@@ -8,7 +8,7 @@ import type { TLSSocket } from 'node:tls';
 import type { DoorContext } from '../server/door.js';
 import { TlsAcceptor } from '../trust/acceptor.js';
 import { clientAt } from '../trust/client.js';
-import { callerProblem } from '../trust/problems.js';
+import { callerProblem, clientReason } from '../trust/problems.js';
 import { RefusalLog } from '../trust/refusal-log.js';
 import { TLS_HANDSHAKE, whenSpoken } from '../trust/spoken.js';
 import { originOf } from '../types/address.js';
@@ -68,7 +68,9 @@ export class Entrance {
 
   #plain(socket: Socket): void {
     const isRefused = this.#terms.tls?.mode === 'require';
-    const problem = isRefused ? new RollcallError('UNAUTHENTICATED', PLAIN) : undefined;
+    const problem = isRefused
+      ? new RollcallError('UNAUTHENTICATED', PLAIN, { reason: 'TLS_REQUIRED' })
+      : undefined;
     this.#terms.welcome({ socket, proven: [], problem });
   }
 
@@ -77,7 +79,8 @@ export class Entrance {
     const { identities: proven, problem } = clientAt(socket, tls!.cluster);
     if (problem === undefined) return welcome({ socket, proven, problem });
     this.#note(socket, problem);
-    welcome({ socket, proven, problem: new RollcallError('UNAUTHENTICATED', problem) });
+    const reason = clientReason(socket.authorizationError);
+    welcome({ socket, proven, problem: new RollcallError('UNAUTHENTICATED', problem, { reason }) });
   }
 
   #note(socket: Socket, problem: string): void {

@@ -19,4 +19,6 @@ export interface ErrorDetail {
   readonly retryAfterMs: number;
   /** Transactions: which operation refused (0-based), or −1 − position of the guard that failed. */
   readonly position: number;
+  /** Narrows the code, as in TOKEN_EXPIRED; empty for most errors. The list is in docs/errors.md. */
+  readonly reason: string;
 }

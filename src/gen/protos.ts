@@ -941,6 +941,7 @@ message ErrorDetail {
   string message = 4;
   uint32 retry_after_ms = 5;
   sint32 position = 6;
+  string reason = 7;
 }
 `,
   'rollcall/v1/sessions.proto': `

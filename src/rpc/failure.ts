@@ -3,7 +3,13 @@
  * Text is for people; nothing is ever decided by it.
  */
 import { type ErrorDetail, FailureOutcome } from '../gen/index.js';
-import { ERROR_CODES, type ErrorCode, type RefusalCode, RollcallError } from '../types/errors.js';
+import {
+  ERROR_CODES,
+  ERROR_REASONS,
+  type ErrorCode,
+  type RefusalCode,
+  RollcallError,
+} from '../types/errors.js';
 import type { Refused } from '../types/outcome.js';
 import { parentPath } from '../types/path.js';
 import type { Outgoing } from './shapes.js';
@@ -51,6 +57,7 @@ export function errorDetail(error: RollcallError, position = 0): Outgoing<ErrorD
     message: plainText(error),
     retryAfterMs: error.retryAfterMs ?? 0,
     position,
+    ...(error.reason !== undefined && { reason: error.reason }),
   };
 }
 
@@ -69,6 +76,7 @@ export function errorFrom(
   const isUnknown = detail.outcome === FailureOutcome.FAILURE_OUTCOME_UNKNOWN;
   const hasPosition = ofTransaction && (detail.position !== 0 || BY_STEP.has(detail.code));
   return new RollcallError(codeFrom(detail), detail.message, {
+    reason: ERROR_REASONS.find((reason) => reason === detail.reason),
     outcome: isUnknown ? 'unknown' : 'not-applied',
     ...(detail.retryAfterMs > 0 && { retryAfterMs: detail.retryAfterMs }),
     ...(endpoint !== undefined && { endpoint }),

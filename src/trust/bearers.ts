@@ -126,8 +126,10 @@ export class Bearers {
     const isFormer = isHashOf(known?.former?.hash, secret);
     if (!isCurrent && !isFormer) return refused(UNKNOWN);
     const { endsAt } = isCurrent ? known! : known!.former!;
-    if (endsAt > 0 && endsAt <= ports.wallMs())
-      return refused(`token ${name} ended ${new Date(endsAt).toISOString()}: make another`);
+    if (endsAt > 0 && endsAt <= ports.wallMs()) {
+      const text = `token ${name} ended ${new Date(endsAt).toISOString()}: make another`;
+      return new RollcallError('UNAUTHENTICATED', text, { reason: 'TOKEN_EXPIRED' });
+    }
     return { identity: `token:${name}`, endsAt };
   }
 

@@ -2,6 +2,7 @@
  * What TLS says when two sides do not trust each other, as a sentence that says what to do. OpenSSL, Node and
  * gRPC have their own words for the same faults, and each side sees others. Pure.
  */
+import type { ErrorReason } from '../types/errors.js';
 
 /** As `getPeerCertificate()` of a TLS socket gives it; empty when there was none. */
 export interface ShownCertificate {
@@ -159,6 +160,18 @@ export function clientProblem(error: unknown, shown: ShownCertificate): string {
 /** Why a client cannot use the member at `who`; undefined: it is no fault of TLS. */
 export function memberProblem(text: string, who: string): string | undefined {
   return MEMBERS.find(([pattern]) => pattern.test(text))?.[1](who, {});
+}
+
+/** Classifies a client certificate that a member rejects, by the socket's `authorizationError`. */
+export function clientReason(error: unknown): ErrorReason | undefined {
+  return ENDED.test(String(error)) ? 'CLIENT_CERTIFICATE_EXPIRED' : undefined;
+}
+
+/** Classifies a member certificate that a client rejects, by the text of the handshake error. */
+export function memberReason(text: string): ErrorReason | undefined {
+  if (ENDED.test(text)) return 'SERVER_CERTIFICATE_EXPIRED';
+  if (UNKNOWN_CA.test(text)) return 'UNKNOWN_CA';
+  return OTHER_HOST.test(text) ? 'HOSTNAME_MISMATCH' : undefined;
 }
 
 interface Other {

@@ -75,8 +75,27 @@ const RETRYABLE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 /** `not-applied`: certainly without effect. `unknown`: it may have been or may yet be applied. */
 export type FailureOutcome = 'not-applied' | 'unknown';
 
+export const ERROR_REASONS = [
+  // Sent by a member.
+  'TLS_REQUIRED',
+  'TOKEN_EXPIRED',
+  'CLIENT_CERTIFICATE_EXPIRED',
+  'ISSUER_KEYS_UNAVAILABLE',
+  // Detected by the client.
+  'PLAINTEXT_TOKEN',
+  'INVALID_TLS_OPTIONS',
+  'SERVER_CERTIFICATE_EXPIRED',
+  'HOSTNAME_MISMATCH',
+  'UNKNOWN_CA',
+  'LIMIT_MISMATCH',
+] as const;
+
+/** Distinguishes failures that share a code but need different remedies. */
+export type ErrorReason = (typeof ERROR_REASONS)[number];
+
 /** What is known of a failure beside its code. */
 export interface ErrorOptions {
+  readonly reason?: ErrorReason | undefined;
   readonly outcome?: FailureOutcome;
   readonly retryAfterMs?: number;
   readonly endpoint?: string;
@@ -90,6 +109,8 @@ const BRAND = Symbol.for('rollcall.error');
 export class RollcallError extends Error {
   override readonly name = 'RollcallError';
   readonly code: ErrorCode;
+  /** Narrows `code`; undefined for most errors. */
+  readonly reason: ErrorReason | undefined;
   readonly retryable: boolean;
   readonly outcome: FailureOutcome;
   /** When OVERLOADED: how long to wait, milliseconds. */
@@ -106,6 +127,7 @@ export class RollcallError extends Error {
       options.cause === undefined ? undefined : { cause: options.cause },
     );
     this.code = code;
+    this.reason = options.reason;
     this.retryable = isRetryable(code);
     this.outcome = options.outcome ?? 'not-applied';
     this.retryAfterMs = options.retryAfterMs;

@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { describeFailure, EXIT, Exit, UsageError } from '../../src/cli/errors.js';
+import { CAUSES, describeFailure, EXIT, Exit, UsageError } from '../../src/cli/errors.js';
+import { connect } from '../../src/client/index.js';
+import { startTestCluster } from '../../src/testing/index.js';
 import { ERROR_CODES, RollcallError } from '../../src/types/errors.js';
 
 const WHERE = '127.0.0.1:8655';
@@ -14,7 +16,7 @@ describe('failures on the command line', () => {
 
   it('names the endpoint and both ways to set it when no member answers', () => {
     const failure = describeFailure(new RollcallError('UNAVAILABLE', 'refused'), WHERE);
-    expect(failure.message).toContain(`no member has answered in time at ${WHERE}`);
+    expect(failure.message).toContain(WHERE);
     expect(failure.remedy).toContain('rollcall dev');
     expect(failure.remedy).toContain('ROLLCALL_ENDPOINTS');
     expect(failure.exitCode).toBe(EXIT.noQuorum);
@@ -27,7 +29,7 @@ describe('failures on the command line', () => {
   });
 
   it('asks for the CA, not for a token, where a member speaks TLS only', () => {
-    const error = new RollcallError('UNAUTHENTICATED', 'this member speaks TLS only: give the CA');
+    const error = new RollcallError('UNAUTHENTICATED', 'x', { reason: 'TLS_REQUIRED' });
     expect(describeFailure(error, WHERE).remedy).toContain('--ca');
     const other = new RollcallError('UNAUTHENTICATED', 'this token is not known here');
     expect(describeFailure(other, WHERE).remedy).toContain('rollcall access token');
@@ -37,14 +39,31 @@ describe('failures on the command line', () => {
     const remedyFor = (who: string) =>
       describeFailure(new RollcallError('DENIED', `not permitted: ${who} lacks "read *"`), WHERE)
         .remedy;
-    expect(remedyFor('ip:127.0.0.1')).toContain('you sent no token: set ROLLCALL_TOKEN');
-    expect(remedyFor('anonymous')).toContain('you sent no token');
-    expect(remedyFor('token:web')).toContain('ask an admin');
+    expect(remedyFor('ip:127.0.0.1')).toContain('ROLLCALL_TOKEN');
+    expect(remedyFor('anonymous')).toContain('ROLLCALL_TOKEN');
+    expect(remedyFor('token:web')).toContain('rollcall access grant');
+  });
+
+  it('selects the remedy for an expired token by the reason that the member sends', async () => {
+    await using cluster = await startTestCluster({ members: 1 });
+    const { access } = cluster.connect().admin;
+    const token = await access.createToken('old', { roles: ['caller'], ttlMs: 1 });
+    await using client = connect(cluster.endpoints, { token, failFast: true });
+    const request = () => client.services().catch((error: unknown) => error);
+    await expect.poll(request).toMatchObject({ code: 'UNAUTHENTICATED', reason: 'TOKEN_EXPIRED' });
+    expect(describeFailure(await request(), WHERE).remedy).toBe(CAUSES.tokenEnded.remedy);
+  });
+
+  it('does not apply the remedy of one command to other errors with the same code', () => {
+    const { remedy } = describeFailure(new RollcallError('NO_NODE', 'x'), WHERE);
+    expect(remedy).toContain('rollcall tree ls');
   });
 
   it('says when it may have been applied', () => {
     const error = new RollcallError('TIMEOUT', 'no answer', { outcome: 'unknown' });
-    expect(describeFailure(error, WHERE).message).toContain('may have been applied');
+    expect(describeFailure(error, WHERE).message).toMatchInlineSnapshot(
+      `"TIMEOUT: no answer (it may have been applied)"`,
+    );
   });
 
   it('has an answer for a code of a newer member', () => {

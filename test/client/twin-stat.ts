@@ -22,5 +22,5 @@ export const NO_STAT: wire.Stat = {
 
 export function problem(code: string, retryAfterMs = 0): wire.ErrorDetail {
   const retryable = code === 'OVERLOADED';
-  return { code, retryable, outcome: 0, message: 'as told', retryAfterMs, position: 0 };
+  return { code, retryable, outcome: 0, message: 'as told', retryAfterMs, position: 0, reason: '' };
 }

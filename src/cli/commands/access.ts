@@ -17,7 +17,7 @@ import { JWKS_FETCH_MS_MAX } from '../../types/limits.js';
 import { describeNear, nearNames } from '../../types/near.js';
 import { describeTime } from '../../words/sizes.js';
 import type { Command, Flags } from '../context.js';
-import { EXIT, Exit, Failure, UsageError } from '../errors.js';
+import { CAUSES, EXIT, Exit, Failure, UsageError, withRemedy } from '../errors.js';
 import { REASON } from '../operate.js';
 import {
   type Column,
@@ -236,7 +236,7 @@ async function role(
     throw new UsageError('--remove takes no grants', 'leave out one of the two');
   if (remove === true) {
     await showLosses(client, { kind: 'role', name, removed: true });
-    const revision = await access.remove('role', name, acting(meant));
+    const revision = await access.remove('role', name, acting(meant)).catch(unknownRule);
     return printText(`role ${name} removed, revision ${revision}`);
   }
   if (grants.length === 0)
@@ -245,6 +245,8 @@ async function role(
   const revision = await access.setRole(name, grants, acting(meant));
   printText(`role ${name} may ${grants.join(', ')}, revision ${revision}`);
 }
+
+const unknownRule = withRemedy(CAUSES.unknownRule);
 
 interface GrantTerms extends Act {
   readonly who: string;
@@ -255,13 +257,27 @@ export async function grant(client: Client, terms: GrantTerms): Promise<void> {
   const { who, roles } = terms;
   await showLosses(client, { kind: 'holder', name: who, roles });
   const set = () => client.admin.access.setRoles(who, roles, acting(terms));
-  const revision = await withRoles(client, roles, set);
+  const revision = await withRoles(client, roles, set).catch(async (error) => {
+    const isUnknown =
+      isRollcallError(error, 'INVALID_ARGUMENT') && (await isUnknownToken(client, who));
+    return isUnknown ? withRemedy(CAUSES.unknownToken)(error) : Promise.reject(error);
+  });
   printText(`${who} has role ${roles.join(', ')}, revision ${revision}`);
+}
+
+/** Whether `identity` names a single token of this namespace that does not exist. */
+async function isUnknownToken({ admin }: Client, identity: string): Promise<boolean> {
+  const [, token] = /^token:([^/*]+)$/.exec(identity) ?? [];
+  if (token === undefined) return false;
+  const rules = await admin.access.rules().catch(() => undefined);
+  return rules?.some(({ kind, name }) => kind === 'token' && name === token) === false;
 }
 
 export async function revoke(client: Client, who: string, meant: Act): Promise<void> {
   await showLosses(client, { kind: 'holder', name: who, removed: true });
-  const revision = await client.admin.access.remove('holder', who, acting(meant));
+  const revision = await client.admin.access
+    .remove('holder', who, acting(meant))
+    .catch(unknownRule);
   printText(`${who} has no role any more, revision ${revision}`);
 }
 
@@ -282,7 +298,7 @@ async function issuer(
   const { access } = client.admin;
   if (remove === true) {
     await showLosses(client, { kind: 'issuer', name, removed: true });
-    const revision = await access.remove('issuer', name, acting(options));
+    const revision = await access.remove('issuer', name, acting(options)).catch(unknownRule);
     return printText(`issuer ${name} is not trusted any more, revision ${revision}`);
   }
   if (url === undefined || audience === undefined)
@@ -367,7 +383,6 @@ async function noSuchRole(client: Client, roles: readonly string[]): Promise<Exi
 
 /** A member may take longer to read them than a client waits for an answer; then it knows when it is asked again. */
 const KNOWN_MS_MAX = JWKS_FETCH_MS_MAX + 2_000;
-const UNREADABLE = /the key of this token cannot be read from \S+ now: (.*)/;
 const SIGNATURE_BYTES = 64;
 const HOUR_S = 3_600;
 
@@ -391,8 +406,11 @@ export async function keysProblem(client: Client, named: NamedIssuer): Promise<s
       await stranger.members({ endpoint, timeoutMs: JWKS_FETCH_MS_MAX });
       return undefined;
     } catch (error) {
-      const [, why] = UNREADABLE.exec((error as Error).message) ?? [];
-      if (why !== undefined) return why;
+      if (isRollcallError(error) && error.reason === 'ISSUER_KEYS_UNAVAILABLE') {
+        // The caller names the issuer itself, so only what follows the issuer is shown.
+        const { message } = error;
+        return message.slice(message.indexOf(': ', message.indexOf(named.issuer)) + 1).trim();
+      }
       if (!isRollcallError(error, 'TIMEOUT')) return undefined;
     }
   }
@@ -489,6 +507,8 @@ export function hasToken(
 
 export async function revokeToken(client: Client, name: string, meant: Act): Promise<void> {
   await showLosses(client, { kind: 'token', name, removed: true });
-  const revision = await client.admin.access.remove('token', name, acting(meant));
+  const revision = await client.admin.access
+    .remove('token', name, acting(meant))
+    .catch(unknownRule);
   printText(`token ${name} is revoked, revision ${revision}`);
 }

@@ -8,11 +8,12 @@ import { Option } from 'commander';
 import type { CallOptions, Client, HeldLock, Permit } from '../../client/index.js';
 import { systemTime } from '../../time/system.js';
 import { within } from '../../time/waiting.js';
+import { ANYBODY } from '../../types/access.js';
 import { isRollcallError } from '../../types/errors.js';
 import { childPath, isWithin, ROOT } from '../../types/path.js';
 import { describeDuration } from '../../words/sizes.js';
 import { askedEndpoints, type Command, diagnose, withClient } from '../context.js';
-import { describeFailure, EXIT, Exit } from '../errors.js';
+import { CAUSES, describeFailure, EXIT, Exit } from '../errors.js';
 import { WrongAddress } from '../near/unanswered.js';
 import { note, printable } from '../output.js';
 import { parseAtLeastOne, parseCount, parseName, parsePath, parseSpanOption } from '../parse.js';
@@ -95,11 +96,16 @@ interface Request extends Wanted {
 async function runLock(command: Command, request: Request): Promise<void> {
   checkName(request);
   leaveInitToShell();
+  let identity: string | undefined;
   const { code, signal } = await withClient(command, async (client) => {
-    await reachCluster(command, client, request);
-    const held = await acquire(client, request);
-    return runHeld(client, held, request);
-  }).catch((error) => Promise.reject(lockFailure(error, request.path)));
+    try {
+      await reachCluster(command, client, request);
+      return await runHeld(client, await acquire(client, request), request);
+    } catch (error) {
+      identity = await deniedIdentity(client, error, request.path);
+      throw error;
+    }
+  }).catch((error) => Promise.reject(lockFailure(error, request.path, identity)));
   if (code !== 0) throw new Exit(code, '', '', signal);
 }
 
@@ -327,28 +333,50 @@ const LOCKS = '/locks';
 
 export class HeldElsewhere extends Exit {}
 
-const DENIED = /not permitted: (.+) lacks "/;
-/** It says itself what helps. */
-const OTHER_LIMIT = /: say the same limit everywhere/;
-/** He has to show who he is before anybody can give him a role. */
+/** Identities of a caller without credentials, which must authenticate before it can get a role. */
 const NAMELESS = /^(ip:|anonymous$)/;
 
-/** Cron jobs ignore the exit code that says that another holds the lock, so no other failure may end with it. */
-export function lockFailure(error: unknown, path: string): unknown {
+/** The client's identity if `error` is DENIED because a grant for the lock is missing. */
+export async function deniedIdentity(
+  client: Client,
+  error: unknown,
+  path: string,
+): Promise<string | undefined> {
+  if (!isRollcallError(error, 'DENIED')) return undefined;
+  // A node that does not exist has no access list, so only grants decide the verdict.
+  const probe = childPath(grantPath(path), 'lock-');
+  const explain = (verb: 'read' | 'write') =>
+    client.admin.access.explain({ verb, path: probe }, { timeoutMs: STATUS_MS_MAX });
+  const verdicts = await Promise.all([explain('read'), explain('write')]).catch(() => []);
+  const denied = verdicts.find(({ isAllowed, mode }) => !isAllowed && mode === 'enforce');
+  return denied && (denied.identities.at(-1) ?? ANYBODY);
+}
+
+/**
+ * Cron jobs ignore the exit code that says that another holds the lock, so no other failure may end with it.
+ * `identity` is the result of `deniedIdentity`.
+ */
+export function lockFailure(error: unknown, path: string, identity?: string): unknown {
   if (error instanceof HeldElsewhere) return error;
   // Only a failure with a code of its own names where we looked.
   const { message, remedy, exitCode } = describeFailure(error, '');
-  if (OTHER_LIMIT.test(message)) return new Exit(exitCode, message);
+  // The message of this error includes its remedy.
+  if (isRollcallError(error) && error.reason === 'LIMIT_MISMATCH')
+    return new Exit(exitCode, message);
   if (exitCode !== EXIT.failure) return error;
-  const who = isRollcallError(error, 'DENIED') ? DENIED.exec(message)?.[1] : undefined;
-  if (who === undefined) return new Exit(EXIT.notRun, message, remedy);
-  const text = `${who} may not hold the lock ${path}`;
-  return new Exit(EXIT.notRun, text, NAMELESS.test(who) ? remedy : allow(who, path));
+  if (identity === undefined || !isRollcallError(error, 'DENIED'))
+    return new Exit(EXIT.notRun, message, remedy);
+  const hint = NAMELESS.test(identity) ? CAUSES.showedNothing.remedy : allow(identity, path);
+  return new Exit(EXIT.notRun, `${identity} may not hold the lock ${path}`, hint);
 }
 
 /** Not for the node in the line: that has another name each time. */
+function grantPath(path: string): string {
+  return isWithin(path, LOCKS) ? LOCKS : path;
+}
+
 function allow(who: string, path: string): string {
-  const place = isWithin(path, LOCKS) ? LOCKS : path;
+  const place = grantPath(path);
   return (
     `an admin allows it: \`rollcall access role locker "read ${place}" "write ${place}"\`, then \`rollcall access grant ` +
     `${who} ROLE locker\`, with the role that it has now for ROLE: those that are not named are taken away`

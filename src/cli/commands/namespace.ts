@@ -4,7 +4,7 @@ import type { NamespaceView } from '../../client/index.js';
 import { isRollcallError } from '../../types/errors.js';
 import { describeSize } from '../../words/sizes.js';
 import type { Command, Flags } from '../context.js';
-import { Failure } from '../errors.js';
+import { CAUSES, Failure, withRemedy } from '../errors.js';
 import { REASON } from '../operate.js';
 import { type Column, printRows, printText } from '../output.js';
 import { nodesOf } from './tree/quota.js';
@@ -46,7 +46,9 @@ export function addNamespace(program: Command): void {
     .argument('<name>', 'small letters, digits, dashes, dots')
     .option('--reason <text>', REASON)
     .quickAction(async (client, name: string, { reason }: Flags) => {
-      const revision = await client.admin.createNamespace(name, { reason });
+      const revision = await client.admin
+        .createNamespace(name, { reason })
+        .catch(withRemedy(CAUSES.existingNamespace));
       const use = `use it with --namespace ${name}`;
       printText(`namespace ${name} created, revision ${revision}: ${use}`);
     })
@@ -57,7 +59,9 @@ export function addNamespace(program: Command): void {
     .option('-r, --recursive', 'with its nodes; otherwise it must have none')
     .option('--reason <text>', REASON)
     .quickAction(async (client, name: string, { recursive, reason }: Flags) => {
-      const removed = client.admin.removeNamespace(name, { recursive, reason });
+      const removed = client.admin
+        .removeNamespace(name, { recursive, reason })
+        .catch(withRemedy(CAUSES.unknownNamespace));
       const revision = await removed.catch((error) => Promise.reject(inUse(name, error)));
       printText(`namespace ${name} removed, revision ${revision}`);
     })

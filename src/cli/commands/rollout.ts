@@ -17,7 +17,7 @@ import { isDataFormat, parseName } from '../parse.js';
 import { alter, back, begin, conduct, known, rolloutLock, to } from '../rollout/act.js';
 import { requireSettings } from '../settings.js';
 import { untilSignal } from '../wrapped/signals.js';
-import { holderOf, lockFailure } from './lock.js';
+import { deniedIdentity, holderOf, lockFailure } from './lock.js';
 import { parseVersion } from './split.js';
 
 const STEPS = '1,5,25,100';
@@ -132,7 +132,8 @@ async function checkMayLead(client: Client, service: string): Promise<void> {
     await (await client.lock(path).acquire({ timeoutMs: 0 })).release();
   } catch (error) {
     // Somebody leads it already.
-    if (!isRollcallError(error, 'TIMEOUT')) throw lockFailure(error, path);
+    if (isRollcallError(error, 'TIMEOUT')) return;
+    throw lockFailure(error, path, await deniedIdentity(client, error, path));
   }
 }
 

@@ -18,7 +18,7 @@ import { errorFrom } from '../../rpc/failure.js';
 import { closeClient, openClient } from '../../rpc/own-client.js';
 import type { Method, Outgoing } from '../../rpc/shapes.js';
 import { ownTimers } from '../../time/system.js';
-import { memberProblem } from '../../trust/problems.js';
+import { memberProblem, memberReason } from '../../trust/problems.js';
 import { hostOf } from '../../types/address.js';
 import { isRollcallError, RollcallError } from '../../types/errors.js';
 import { type History, parseHistory } from '../../types/history.js';
@@ -32,7 +32,7 @@ import type {
 } from './channel.js';
 import { outside } from './context.js';
 import { lost } from './operation.js';
-import type { Security, SecurityOf } from './security.js';
+import { HOST_MISMATCH, type Security, type SecurityOf } from './security.js';
 import { inNamespace, ShownToken, showToken } from './token.js';
 
 type SessionCall = ClientDuplexStream<Outgoing<wire.StreamRequest>, wire.StreamResponse>;
@@ -187,8 +187,13 @@ class GrpcChannel implements Channel {
   /** It was never connected, so nothing was sent. */
   #unreachable(cause: ServiceError | undefined): RollcallError {
     const { endpoint } = this;
-    const text = `${endpoint}: ${whyUnreachable(cause?.details ?? '')}`;
-    return new RollcallError('UNAVAILABLE', text, { endpoint, cause });
+    const details = cause?.details ?? '';
+    const text = `${endpoint}: ${whyUnreachable(details)}`;
+    return new RollcallError('UNAVAILABLE', text, {
+      endpoint,
+      cause,
+      reason: memberReason(details),
+    });
   }
 
   async #unary<Request, Response>(
@@ -327,7 +332,9 @@ function whyUnreachable(details: string): string {
   if (problem !== undefined) return problem;
   const [, last] =
     /Last error: (?:Error: )?(.*?)\.? ?(?:Resolution note: .*)?$/s.exec(details) ?? [];
-  return last === undefined || last === '' ? 'the connection could not be made' : last;
+  return last === undefined || last === ''
+    ? 'the connection could not be made'
+    : last.replace(HOST_MISMATCH, '');
 }
 
 /** A failed call carries its ErrorDetail in a trailer; without one it is the network's doing. */
@@ -336,7 +343,8 @@ function toRollcallError(error: ServiceError, endpoint: string): RollcallError {
   if (Buffer.isBuffer(trailer)) return errorFrom(codec('ErrorDetail').decode(trailer), endpoint);
   const code = error.code === statusCode.DEADLINE_EXCEEDED ? 'TIMEOUT' : 'UNAVAILABLE';
   const text = `${endpoint}: ${plainDetails(error.details)}`;
-  return new RollcallError(code, text, { outcome: 'unknown', endpoint, cause: error });
+  const reason = memberReason(error.details);
+  return new RollcallError(code, text, { outcome: 'unknown', endpoint, cause: error, reason });
 }
 
 /** `history`: empty when whichever answers will do. */

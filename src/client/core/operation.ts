@@ -316,7 +316,7 @@ export function unreachable(
     cause === undefined
       ? 'no member has answered in time'
       : `no member answers: ${plainText(cause)}`;
-  return new RollcallError('UNAVAILABLE', text, { outcome, cause });
+  return new RollcallError('UNAVAILABLE', text, { outcome, cause, reason: cause?.reason });
 }
 
 /** `cutOffBy`: why no member is in reach; then that is the reason, unless it may have been applied. */
@@ -360,9 +360,9 @@ export function ofAnotherHistory(): RollcallError {
 
 export function withOutcome(error: RollcallError, outcome: FailureOutcome): RollcallError {
   if (error.outcome === outcome) return error;
-  const { code, retryAfterMs, endpoint, position, cause = error } = error;
+  const { code, reason, retryAfterMs, endpoint, position, cause = error } = error;
   return new RollcallError(code, plainText(error), {
-    ...{ outcome, cause },
+    ...{ outcome, cause, reason },
     ...(retryAfterMs !== undefined && { retryAfterMs }),
     ...(endpoint !== undefined && { endpoint }),
     ...(position !== undefined && { position }),

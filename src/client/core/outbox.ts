@@ -288,9 +288,9 @@ export class Outbox {
   }
 
   #failAll(operations: readonly Operation[], error: RollcallError): void {
-    const { code, cause = error } = error;
+    const { code, reason, cause = error } = error;
     const errorFor = oncePerOutcome(
-      (outcome) => new RollcallError(code, plainText(error), { outcome, cause }),
+      (outcome) => new RollcallError(code, plainText(error), { outcome, cause, reason }),
     );
     for (const operation of operations) {
       this.#deadlines.remove(operation);

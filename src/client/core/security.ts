@@ -19,6 +19,8 @@ const PLAIN: Security = { credentials: ChannelCredentials.createInsecure(), opti
 export const inPlainText: SecurityOf = () => PLAIN;
 /** Told to members that are dialled by a number, which is no name for TLS: Node.js 26 makes no such connection. */
 const NO_NAME = 'member.invalid';
+/** grpc-js keeps only the message of a handshake error, so the message starts with Node's code. */
+export const HOST_MISMATCH = 'ERR_TLS_CERT_ALTNAME_INVALID: ';
 
 /** Without `tls`: in plain text. Throws on files, keys and certificates that are none. */
 export function securityOf(tls: TlsOptions | undefined, log: ClientLogger): SecurityOf {
@@ -30,7 +32,9 @@ export function securityOf(tls: TlsOptions | undefined, log: ClientLogger): Secu
       checkServerIdentity: (_, shown) => {
         if (checkServerIdentity(expected, shown) === undefined) return undefined;
         const names = shown.subjectaltname ?? 'no host';
-        return new Error(`its certificate is for ${names}, and not for ${expected}`);
+        return new Error(
+          `${HOST_MISMATCH}its certificate is for ${names}, and not for ${expected}`,
+        );
       },
     });
     const name = isIP(expected) === 0 ? expected : NO_NAME;

@@ -164,6 +164,7 @@ export class ShownToken {
       'INVALID_ARGUMENT',
       `the token would go to ${endpoint} in clear, for everybody on the way to read: name the members' CA with tls or ` +
         'ROLLCALL_CA, or allow it with insecure or ROLLCALL_INSECURE=true where the network keeps strangers away',
+      { reason: 'PLAINTEXT_TOKEN' },
     );
   }
 

@@ -213,7 +213,7 @@ function hasRoom({ path, limit: places = 1 }: WaitTerms, before: readonly TreeNo
     const found = isLock === undefined ? Number(limit ?? places) : 1;
     if (found === places) continue;
     const text = `${path} is used by ${describeLimit(found)} already, and this is ${describeLimit(places)}: say the same limit everywhere, or take another path`;
-    throw new RollcallError('INVALID_ARGUMENT', text);
+    throw new RollcallError('INVALID_ARGUMENT', text, { reason: 'LIMIT_MISMATCH' });
   }
   return before.length < places;
 }

@@ -309,7 +309,10 @@ class IssuerKeys {
     const why = this.#problem ?? 'they were read a moment ago, and this one was not among them';
     const told = keys === '' ? why : why.replaceAll(keys, 'the URL of its keys');
     const text = `the key of this token cannot be read from ${issuer} now: ${told}`;
-    return new RollcallError('UNAVAILABLE', text, { retryAfterMs });
+    return new RollcallError('UNAVAILABLE', text, {
+      retryAfterMs,
+      reason: 'ISSUER_KEYS_UNAVAILABLE',
+    });
   }
 
   #note(problem: string | undefined): void {

@@ -1,9 +1,12 @@
 /** Tokens from the command line: none that a program uses is lost by mistake, and a name that is wrong is put right. */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { createToken, grant, hasToken } from '../../../src/cli/commands/access.js';
+import { createToken, grant, hasToken, revokeToken } from '../../../src/cli/commands/access.js';
+import { CAUSES } from '../../../src/cli/errors.js';
 import { takeFirst } from '../../../src/cli/walk.js';
 import { type Client, connect } from '../../../src/client/index.js';
 import { eventually, Harness } from '../../doors/grpc/harness.js';
+import { mentioning } from '../../support/errors.js';
+import { redact } from '../../support/redact.js';
 
 let harness: Harness;
 let client: Client;
@@ -33,19 +36,41 @@ test('a token that is in use is replaced only when that was asked for, and the a
   const said = listen();
   await createToken(client, WEB);
   await expect(createToken(client, WEB)).rejects.toMatchObject({
-    message: 'there is a token web already: programs that use it would be refused',
+    message: mentioning('web'),
     remedy: expect.stringContaining('--replace'),
   });
   await createToken(client, { ...WEB, replace: true });
   await createToken(client, { ...WEB, leaked: true, reason: 'it leaked' });
   const audit = await takeFirst(client.admin.audit(), 3);
-  expect(audit.map(({ subject, why }) => [subject, why])).toEqual([
-    ['token web', 'it leaked (replaces the former token)'],
-    ['token web', 'replaces the former token'],
-    ['token web', ''],
-  ]);
-  expect(said()).toContain('the former token is good for another hour');
-  expect(said()).toContain('the former token is refused from now on');
+  expect(audit.map(({ subject, why }) => [subject, why])).toMatchInlineSnapshot(`
+    [
+      [
+        "token web",
+        "it leaked (replaces the former token)",
+      ],
+      [
+        "token web",
+        "replaces the former token",
+      ],
+      [
+        "token web",
+        "",
+      ],
+    ]
+  `);
+  expect(
+    redact(said(), { token: /rct_\S+/g, revision: /(?<=revision )\d+/g }),
+  ).toMatchInlineSnapshot(`
+    "<token>
+    <token>
+    <token>
+    token:web has role service; it does not end. It is not shown again
+    token:web has role service; it does not end. It is not shown again
+    the former token is good for another hour: give this one to the programs that used it
+    token:web has role service; it does not end. It is not shown again
+    the former token is refused from now on: give this one to the programs that used it
+    "
+  `);
 });
 
 test('a token that has ended may be made anew', () => {
@@ -61,17 +86,31 @@ test('a token of a namespace is called by its whole name, as it is in rules', as
   await using there = connect(harness.address, { namespace: 'staging' });
   const said = listen();
   await createToken(there, { name: 'ci', role: ['operator'], ttl: 'forever' });
-  expect(said()).toContain('token:staging/ci has role operator');
+  expect(said()).toEqual(mentioning('token:staging/ci', 'operator'));
   const again = createToken(there, { name: 'ci', role: ['operator'], ttl: 'forever' });
-  await expect(again).rejects.toThrow('there is a token ci already');
+  await expect(again).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[Exit: there is a token ci already: programs that use it would be refused]`,
+  );
 });
 
 test('a role that is none brings the one that was meant', async () => {
   const unknown = { who: 'cert:ann', roles: ['callr'], reason: undefined };
   await expect(grant(client, unknown)).rejects.toMatchObject({
-    message: 'there is no role callr; did you mean caller?',
+    message: mentioning('callr', 'caller'),
   });
   await expect(createToken(client, { ...WEB, name: 'x', role: ['servic'] })).rejects.toMatchObject({
-    message: 'there is no role servic; did you mean service?',
+    message: expect.stringMatching(/\bservic\b.*\bservice\b/),
+  });
+});
+
+test('granting a role to an unknown token suggests creating the token', async () => {
+  const granted = grant(client, { who: 'token:nobody', roles: ['caller'], reason: undefined });
+  await expect(granted).rejects.toMatchObject({ code: 2, remedy: CAUSES.unknownToken.remedy });
+});
+
+test('revoking an unknown token suggests listing the rules', async () => {
+  await expect(revokeToken(client, 'nobody', {})).rejects.toMatchObject({
+    code: 1,
+    remedy: CAUSES.unknownRule.remedy,
   });
 });

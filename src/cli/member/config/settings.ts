@@ -221,7 +221,7 @@ function parseOne(name: string, given: GivenSetting | undefined, isNeeded: boole
   const { label, value } = given;
   const parsed = v.safeParse(SETTINGS[name]!, value);
   if (parsed.success) return { value: parsed.output, problems: [] };
-  return { problems: parsed.issues.map(({ message }) => `${label} ${say(message, value)}`) };
+  return { problems: parsed.issues.map((issue) => `${label} ${say(issue, value)}`) };
 }
 
 function missing(name: string): string {
@@ -231,9 +231,9 @@ function missing(name: string): string {
     : text;
 }
 
-/** A message that names what stood there itself begins with its own words. */
-function say(message: string, value: unknown): string {
-  return message.startsWith('must') ? `${message}, not ${quote(value)}` : message;
+/** Appends the rejected value, except to the issues of a transform, which quote it themselves. */
+function say({ type, message }: v.GenericIssue, value: unknown): string {
+  return type === 'raw_transform' ? message : `${message}, not ${quote(value)}`;
 }
 
 /** What only holds between settings. */
