@@ -18,7 +18,9 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { surveyBackup, writeBackup } from '../../src/backup/read.js';
 import { KNOWN_VERSION } from '../../src/types/version.js';
+import { errorWith } from '../support/errors.js';
 import { needs } from '../support/needs.js';
+import { redact } from '../support/redact.js';
 import { SmallDisk, tmpfsMissing } from '../support/small-disk.js';
 import { blocksOf, drivenState } from './support.js';
 
@@ -68,40 +70,43 @@ test('whichever byte is wrong: it is found, and the place that is named holds it
       (found) => found,
     );
     if (at < 17) continue;
-    const [, from, to] = /damaged between bytes (\d+) and (\d+)/.exec(error.message) ?? [];
+    const [, from, to] = /\b(\d+)\D+(\d+)\b/.exec(redact(error.message)) ?? [];
     expect([Number(from) <= at, at < Number(to)], `${at}: ${error.message}`).toEqual([true, true]);
   }
 });
 
 test('one that ends early, wherever, is told from one that is damaged', async () => {
-  for (let length = 1; length < whole.length; length += 301)
-    await expect(survey(whole.subarray(0, length))).rejects.toMatchObject({
-      code: 'CORRUPT',
-      message: expect.stringContaining(`ends at byte ${length}: the rest is missing`),
-    });
+  const messages = new Set<string>();
+  for (let length = 1; length < whole.length; length += 301) {
+    const error = await survey(whole.subarray(0, length)).catch((reason) => reason);
+    expect(error).toEqual(errorWith('CORRUPT', String(length)));
+    messages.add(redact(error.message, { folder, length }));
+  }
+  expect([...messages]).toMatchInlineSnapshot(`
+    [
+      "CORRUPT: <folder>/harmed ends at byte <length>: the rest is missing",
+    ]
+  `);
 });
 
 test.each([
-  ['an empty file', () => Buffer.alloc(0), 'CORRUPT', 'is empty'],
-  ['a foreign one', () => Buffer.from('{"name":"web"}'), 'INVALID_ARGUMENT', 'is no backup'],
-  ['two, one behind the other', () => Buffer.concat([whole, whole]), 'CORRUPT', 'follows its end'],
+  ['an empty file', () => Buffer.alloc(0), 'CORRUPT'],
+  ['a foreign one', () => Buffer.from('{"name":"web"}'), 'INVALID_ARGUMENT'],
+  ['two, one behind the other', () => Buffer.concat([whole, whole]), 'CORRUPT'],
   [
     'one of a newer layout',
     () => Buffer.concat([whole.subarray(0, 16), Buffer.from([9]), whole.subarray(17)]),
     'NEWER_VERSION',
-    'its layout is 9',
   ],
   [
     'one from before the first release',
     () => Buffer.concat([whole.subarray(0, 16), Buffer.from([1]), whole.subarray(17)]),
     'OLDER_VERSION',
-    'before the first release',
   ],
-])('%s is refused by name', async (_, bytes, code, text) => {
-  await expect(survey(bytes())).rejects.toMatchObject({
-    code,
-    message: expect.stringContaining(text),
-  });
+])('%s is refused by name', async (_, bytes, code) => {
+  const error = await survey(bytes()).catch((reason) => reason);
+  expect(error).toEqual(errorWith(code));
+  expect(redact(error.message, { folder, length: whole.length })).toMatchSnapshot();
 });
 
 test('a state that only a newer build can read is refused before it is read', async () => {

@@ -32,7 +32,7 @@ interface Running {
 /** `fails`: so many at first. */
 function run(options: Pick<ScheduleOptions, 'dir'> & Partial<ScheduleOptions>, fails = 0): Running {
   const warnings: string[] = [];
-  const say = (_: object, text: string) => void warnings.push(text);
+  const say = ({ event }: { readonly event: string }) => void warnings.push(event);
   const logger = { debug() {}, info() {}, warn: say, error: say };
   const stopping = new AbortController();
   let attempts = 0;
@@ -95,7 +95,7 @@ test('the latest stay, a failure is said, and what others left is not touched', 
   expect(taken.length).toBeLessThanOrEqual(3);
   expect(await surveyBackup(join(dir, taken[1]!))).toMatchObject({ instances: 3 });
   expect(running.schedule.ageMs).toBeLessThan(10_000);
-  expect(running.warnings).toEqual(['no backup was taken, and the next is tried soon']);
+  expect(running.warnings).toEqual(['backup.failed']);
 });
 
 test('what was taken while the clock was ahead goes first, and the next is not taken at once', async () => {

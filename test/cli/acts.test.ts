@@ -22,18 +22,24 @@ describe('whom an act affects', () => {
   const impact = { service: 'web', up: 3, remaining: 2, subscribers: 14 };
 
   it('is who remains and who looks on', () => {
-    expect(describeImpact(impact)).toBe('web: 2 of 3 remain UP; 14 subscribers');
-    expect(describeImpact({ ...impact, subscribers: 1 })).toContain('; 1 subscriber');
-    expect(describeImpact({ ...impact, up: 0, remaining: 0 })).toContain('none was UP');
+    expect(describeImpact(impact)).toMatchInlineSnapshot(`"web: 2 of 3 remain UP; 14 subscribers"`);
+    expect(describeImpact({ ...impact, subscribers: 1 })).toMatchInlineSnapshot(
+      `"web: 2 of 3 remain UP; 1 subscriber"`,
+    );
+    expect(describeImpact({ ...impact, up: 0, remaining: 0 })).toMatchInlineSnapshot(
+      `"web: none was UP; 14 subscribers"`,
+    );
   });
 
   it('is refused when nobody that was UP remains', () => {
     const only = { ...impact, up: 1, remaining: 0 };
-    expect(() => checkSomebodyRemains([impact, only], 'drain')).toThrow(
-      'this would drain the only instance that is UP: web: 0 of 1 remain UP; 14 subscribers',
+    expect(() => checkSomebodyRemains([impact, only], 'drain')).toThrowErrorMatchingInlineSnapshot(
+      `[Exit: this would drain the only instance that is UP: web: 0 of 1 remain UP; 14 subscribers]`,
     );
     const all = { ...impact, remaining: 0 };
-    expect(() => checkSomebodyRemains([all], 'drain')).toThrow('all 3 instances that are UP');
+    expect(() => checkSomebodyRemains([all], 'drain')).toThrowErrorMatchingInlineSnapshot(
+      `[Exit: this would drain all 3 instances that are UP: web: 0 of 3 remain UP; 14 subscribers]`,
+    );
   });
 
   it('is allowed while one remains, or when none was UP anyway', () => {
@@ -43,9 +49,9 @@ describe('whom an act affects', () => {
   it('of a session is told by its nodes, the instances among them', () => {
     const paths = ['/services/web/a', '/services/web', '/locks/x', '/services/web/a/deep'];
     expect(instancesAmong(paths)).toEqual([{ service: 'web', id: 'a' }]);
-    expect(whatGoes(3, 1)).toBe('3 nodes go, 1 instance among them');
-    expect(whatGoes(1, 0)).toBe('1 node goes');
-    expect(whatGoes(0, 0)).toBe('it has no nodes');
+    expect(whatGoes(3, 1)).toMatchInlineSnapshot(`"3 nodes go, 1 instance among them"`);
+    expect(whatGoes(1, 0)).toMatchInlineSnapshot(`"1 node goes"`);
+    expect(whatGoes(0, 0)).toMatchInlineSnapshot(`"it has no nodes"`);
   });
 
   it('ends when it was told to, or never', () => {
@@ -74,19 +80,25 @@ describe('settings', () => {
 
   it('differ line by line', () => {
     const flags = { policy: 'p2c', minimumHealthy: 0, field: { owner: 'eve' }, unset: ['oncall'] };
-    expect(describeDifference(before, changedSettings(before, flags))).toEqual([
-      'policy: chosen by each caller -> p2c',
-      'minimum healthy: 50% -> none',
-      'field oncall: "bob" -> unset',
-      'field owner: "ann" -> "eve"',
-    ]);
+    expect(describeDifference(before, changedSettings(before, flags))).toMatchInlineSnapshot(`
+      [
+        "policy: chosen by each caller -> p2c",
+        "minimum healthy: 50% -> none",
+        "field oncall: "bob" -> unset",
+        "field owner: "ann" -> "eve"",
+      ]
+    `);
     expect(describeDifference(before, before)).toEqual([]);
   });
 
   it('say how many instances there are to be, until 0 says any number', () => {
     const ten = changedSettings(before, { expect: 10 });
     expect(ten.fields.expected).toBe('10');
-    expect(describeDifference(before, ten)).toEqual(['expected instances: any number -> 10']);
+    expect(describeDifference(before, ten)).toMatchInlineSnapshot(`
+      [
+        "expected instances: any number -> 10",
+      ]
+    `);
     expect(changedSettings(ten, { expect: 0 })).toEqual(before);
   });
 });
@@ -95,13 +107,13 @@ describe('a service', () => {
   it('shows its states, and who left lately for which reason', () => {
     const states = ['UP', 'DRAINING', 'UP'] as const;
     const instances = states.map((state) => instance({ state }));
-    expect(describeStates(instances)).toBe('3: 2 UP, 1 DRAINING');
-    expect(describeStates([])).toBe('none');
+    expect(describeStates(instances)).toMatchInlineSnapshot(`"3: 2 UP, 1 DRAINING"`);
+    expect(describeStates([])).toMatchInlineSnapshot(`"none"`);
     const left = [departure({ id: 'b' }), departure({ reason: 'closed' }), departure({})];
-    expect(describeDepartures(left, NOW)).toBe(
-      '2 expired, 1 closed; the latest a 3m20s ago: see `rollcall why web/a`',
+    expect(describeDepartures(left, NOW)).toMatchInlineSnapshot(
+      `"2 expired, 1 closed; the latest a 3m20s ago: see \`rollcall why web/a\`"`,
     );
-    expect(describeDepartures([], NOW)).toBe('none recorded');
+    expect(describeDepartures([], NOW)).toMatchInlineSnapshot(`"none recorded"`);
   });
 });
 
@@ -142,8 +154,8 @@ describe('a quota', () => {
   const quota = { path: '/a', nodesMax: 1000, bytesMax: 10_485_760, nodes: 12, bytes: 3_482 };
 
   it('shows what of each bound is used', () => {
-    expect(describeQuota(quota)).toBe('12 of 1000 nodes, 3.4 KiB of 10.0 MiB');
-    expect(describeQuota({ ...quota, nodesMax: 0 })).toBe('3.4 KiB of 10.0 MiB');
+    expect(describeQuota(quota)).toMatchInlineSnapshot(`"12 of 1000 nodes, 3.4 KiB of 10.0 MiB"`);
+    expect(describeQuota({ ...quota, nodesMax: 0 })).toMatchInlineSnapshot(`"3.4 KiB of 10.0 MiB"`);
   });
 });
 
@@ -161,7 +173,9 @@ describe('a command to run while a node is there', () => {
   });
 
   it('is not guessed from several words', () => {
-    expect(() => splitCommand(['a', 'b'], line('a', 'b'))).toThrow('one argument');
+    expect(() => splitCommand(['a', 'b'], line('a', 'b'))).toThrowErrorMatchingInlineSnapshot(
+      `[UsageError: DATA must be one argument, got 2]`,
+    );
   });
 
   it('is none for other kinds: there, dashes protect data that looks like an option', () => {

@@ -25,8 +25,6 @@ it('has every command that help shows, and none that it hides', () => {
 });
 
 it('shows options with their defaults, and the examples', () => {
-  expect(page).toContain(
-    '| `--check-interval <duration>` | time between health checks (default: 5s) |',
-  );
+  expect(page).toMatch(/^\| `--check-interval <duration>` \| .+ \(default: 5s\) \|$/m);
   expect(page).toContain('$ rollcall register web -- node server.js');
 });

@@ -14,13 +14,17 @@ it('only instances that are UP and vouched for count', () => {
 });
 
 it('a service says how its instances are, and how many there are to be where somebody has said so', () => {
-  expect(describeUp(web)).toBe('1 of 10 UP');
-  expect(describeStates(web)).toBe('1 of 10 UP, 2 DRAINING');
-  expect(describeStates(summary({ up: 3, suspect: 1 }))).toBe('3 UP, 1 SUSPECT');
+  expect(describeUp(web)).toMatchInlineSnapshot(`"1 of 10 UP"`);
+  expect(describeStates(web)).toMatchInlineSnapshot(`"1 of 10 UP, 2 DRAINING"`);
+  expect(describeStates(summary({ up: 3, suspect: 1 }))).toMatchInlineSnapshot(`"3 UP, 1 SUSPECT"`);
 });
 
 it('the first few short services are named, and the rest is counted', () => {
   const many = Array.from({ length: 7 }, (_, i) => ({ ...web, service: `s${i}` }));
-  expect(describeShort(many)).toMatch(/^s0: 1 of 10 UP; s1: .*; and 2 more services$/);
-  expect(describeShort(many.slice(1))).toMatch(/; and 1 more service$/);
+  expect(describeShort(many)).toMatchInlineSnapshot(
+    `"s0: 1 of 10 UP; s1: 1 of 10 UP; s2: 1 of 10 UP; s3: 1 of 10 UP; s4: 1 of 10 UP; and 2 more services"`,
+  );
+  expect(describeShort(many.slice(1))).toMatchInlineSnapshot(
+    `"s1: 1 of 10 UP; s2: 1 of 10 UP; s3: 1 of 10 UP; s4: 1 of 10 UP; s5: 1 of 10 UP; and 1 more service"`,
+  );
 });

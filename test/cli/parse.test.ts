@@ -34,7 +34,9 @@ describe('options', () => {
   });
 
   it('ask what a misspelt policy was to be, and end there', () => {
-    expect(() => parsePolicy('rund-robin')).toThrow(/did you mean round-robin\?$/);
+    expect(() => parsePolicy('rund-robin')).toThrowErrorMatchingInlineSnapshot(
+      `[InvalidArgumentError: Expected a policy: there is no policy rund-robin; did you mean round-robin?]`,
+    );
   });
 
   it.each(['0', '65536', '-1', '80.5', 'http', ''])('refuse the port "%s"', (text) => {
@@ -42,7 +44,9 @@ describe('options', () => {
   });
 
   it('say that PORT is missing when it was asked for', () => {
-    expect(() => parsePort('$PORT', {})).toThrow('PORT is not set');
+    expect(() => parsePort('$PORT', {})).toThrowErrorMatchingInlineSnapshot(
+      `[InvalidArgumentError: PORT is not set to a port number.]`,
+    );
   });
 
   it('collect tags; the value may hold anything', () => {
@@ -54,18 +58,26 @@ describe('options', () => {
   it('refuse names that are no single segment', () => {
     expect(parseName('web')).toBe('web');
     expect(() => parseName('a/b')).toThrow('/');
-    expect(() => parseName('')).toThrow('empty');
+    expect(() => parseName('')).toThrowErrorMatchingInlineSnapshot(
+      `[InvalidArgumentError: Expected one name, as in web: name must not be empty.]`,
+    );
   });
 
   it('take no timeout that a timer would not wait for: neither none nor weeks', () => {
     expect(parseSpanOption('24d')).toBe(24 * 86_400_000);
-    expect(() => parseSpanOption('0')).toThrow('above 0');
-    expect(() => parseSpanOption('25d')).toThrow('up to 24d20h');
+    expect(() => parseSpanOption('0')).toThrowErrorMatchingInlineSnapshot(
+      `[InvalidArgumentError: Expected a duration above 0: 500ms, 10s, 2m.]`,
+    );
+    expect(() => parseSpanOption('25d')).toThrow('24d20h');
   });
 
   it('take whole numbers only', () => {
     expect(parseCount('12')).toBe(12);
-    expect(() => parseCount('-1')).toThrow('whole');
-    expect(() => parseCount('1.5')).toThrow('whole');
+    expect(() => parseCount('-1')).toThrowErrorMatchingInlineSnapshot(
+      `[InvalidArgumentError: Expected a whole number.]`,
+    );
+    expect(() => parseCount('1.5')).toThrowErrorMatchingInlineSnapshot(
+      `[InvalidArgumentError: Expected a whole number.]`,
+    );
   });
 });

@@ -18,11 +18,13 @@ describe('the roll as lines', () => {
         '12:04:09',
       ),
     ];
-    expect(lines).toEqual([
-      '12:04:05 join   web/blue       127.0.0.1:41873          rev 115',
-      '12:04:09 change web/blue       DRAINING                 rev 116',
-      '12:04:09 leave  web/blue       closed                   rev 117',
-    ]);
+    expect(lines).toMatchInlineSnapshot(`
+      [
+        "12:04:05 join   web/blue       127.0.0.1:41873          rev 115",
+        "12:04:09 change web/blue       DRAINING                 rev 116",
+        "12:04:09 leave  web/blue       closed                   rev 117",
+      ]
+    `);
   });
 
   it('opens with everyone who is here', () => {
@@ -30,16 +32,22 @@ describe('the roll as lines', () => {
     const instances = [instance({ id: 'a', state: 'STARTING' }), instance({ id: 'b' })];
     const lines = roll.describe({ ...base, type: 'snapshot', instances }, 'now');
     expect(lines).toHaveLength(3);
-    expect(lines[0]).toContain('2 instances');
+    expect(lines[0]).toMatchInlineSnapshot(
+      `"now      roll   web            2 instances              rev 9"`,
+    );
     expect(lines[1]).toContain('127.0.0.1:41873 STARTING');
   });
 
   it('says that a snapshot follows a gap and that the view is old', () => {
     const roll = new RollDescriber('web');
     const marked = { ...base, type: 'snapshot', instances: [], marked: true } as const;
-    expect(roll.describe(marked, 'now')[0]).toContain('after a gap');
+    expect(roll.describe(marked, 'now')[0]).toMatchInlineSnapshot(
+      `"now      roll   web            0 instances, after a gap rev 9"`,
+    );
     const stale = { time: 0, revision: 9, type: 'stale', ageMs: 1600 } as const;
-    expect(roll.describe(stale, 'now')[0]).toContain('may be out of date');
+    expect(roll.describe(stale, 'now')[0]).toMatchInlineSnapshot(
+      `"now      stale  web            no leader confirmed this lately: it may be out of date rev 9"`,
+    );
   });
 
   it('says that it is current only when that was in doubt', () => {
@@ -47,7 +55,9 @@ describe('the roll as lines', () => {
     const live = { time: 0, revision: 9, type: 'live' } as const;
     expect(roll.describe(live, 'now')).toEqual([]);
     roll.describe({ time: 0, revision: 9, type: 'stale', ageMs: 1600 }, 'now');
-    expect(roll.describe(live, 'now')[0]).toContain('current again');
+    expect(roll.describe(live, 'now')[0]).toMatchInlineSnapshot(
+      `"now      live   web            current again            rev 9"`,
+    );
     expect(roll.describe(live, 'now')).toEqual([]);
   });
 
@@ -70,8 +80,8 @@ describe('what a change changed', () => {
     [{ ports: { metrics: 9100 } }, 'ports metrics=9100'],
     [{ incarnation: asRevision(200) }, 'registered again'],
     [{}, 'UP'],
-  ])('%o reads "%s"', (fields, text) => {
-    expect(describeChange(before, instance(fields))).toBe(text);
+  ])('%o reads "%s"', (fields, _summary) => {
+    expect(describeChange(before, instance(fields))).toMatchSnapshot();
   });
 
   it('reads equal tags equal, whatever their order', () => {

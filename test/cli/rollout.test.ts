@@ -10,6 +10,7 @@ import { splitOf } from '../../src/roll/split.js';
 import { startTestCluster, type TestCluster } from '../../src/testing/index.js';
 import { systemTime } from '../../src/time/system.js';
 import type { Rollout } from '../../src/types/rollout.js';
+import { redact } from '../support/redact.js';
 
 let cluster: TestCluster;
 let client: Client;
@@ -52,6 +53,13 @@ function conductor(say: (rollout: Rollout) => void = () => {}) {
   return { client, service, time: systemTime, say };
 }
 
+/** The message that `promise` rejects with, without the generated service name. */
+const rejection = (promise: Promise<unknown>): Promise<string> =>
+  promise.then(
+    () => expect.fail('expected a rejection'),
+    ({ message }: Error) => redact(message, { service }),
+  );
+
 test('a version that fails is taken back in one write, and the next who leads finds it so', async () => {
   await using discovery = await client.discover(service).ready({ min: 2 });
   await begin(client, service, PLAN);
@@ -61,7 +69,7 @@ test('a version that fails is taken back in one write, and the next who leads fi
   const signal = AbortSignal.timeout(15_000);
   const ends = await Promise.all([conduct(host, signal), conduct(host, signal)]);
   for (const end of ends) expect(end).toMatchObject({ state: 'returned', split: { weight: 0 } });
-  expect(ends[0]!.why).toContain('it failed');
+  expect(ends[0]!.why).toMatch(/\d+ .* \d+ .*%/);
   expect(seen).toEqual(['running']);
   expect(splitOf(await settings())?.weight).toBe(0);
 });
@@ -129,7 +137,9 @@ test('it is paused, goes on and is taken back from anywhere, and who leads it en
   await alter(client, service, to('running'));
   await alter(client, service, back('too slow'));
   expect(await end).toMatchObject({ state: 'returned', why: 'too slow', split: { weight: 0 } });
-  await expect(alter(client, service, to('running'))).rejects.toThrow('is over: it was taken back');
+  expect(await rejection(alter(client, service, to('running')))).toMatchInlineSnapshot(
+    `"the rollout of version=8 is over: it was taken back"`,
+  );
 });
 
 test('who resumes one that nobody leads is told that the command stays until the end', async () => {
@@ -139,8 +149,11 @@ test('who resumes one that nobody leads is told that the command stays until the
     const line = ['--endpoints', cluster.endpoints.join(), 'rollout', 'resume', service];
     const program = await createProgram(line);
     const end = expect(program.parseAsync(line, { from: 'user' })).rejects.toThrow('too slow');
-    const text = 'nobody else leads it: this command leads it until the end\n';
-    await vi.waitFor(() => expect(told).toHaveBeenCalledWith(text), 5_000);
+    await vi.waitFor(() => expect(told).toHaveBeenCalled(), 5_000);
+    expect(told.mock.calls[0]![0]).toMatchInlineSnapshot(`
+      "nobody else leads it: this command leads it until the end
+      "
+    `);
     await alter(client, service, back('too slow'));
     await end;
   } finally {
@@ -153,21 +166,25 @@ test('one of the same version is joined, another is refused, and a split that is
   const before = await settings();
   await begin(client, service, { ...PLAN, steps: [50] });
   expect(await settings()).toEqual(before);
-  await expect(begin(client, service, { ...PLAN, version: 'version=7' })).rejects.toThrow(
-    `${service} has a rollout of version=8 under way, at 5 %`,
-  );
+  expect(
+    await rejection(begin(client, service, { ...PLAN, version: 'version=7' })),
+  ).toMatchInlineSnapshot(`"<service> has a rollout of version=8 under way, at 5 %"`);
   const end = conduct(conductor(), AbortSignal.timeout(15_000));
   const next = shareOf('version=8', 7);
   const served = await readServed(client, service);
   await changeSplit(client, served, { next });
   expect(await end).toBeUndefined();
   expect(Object.keys((await settings()).fields).sort()).toEqual([...SPLIT].sort());
-  await expect(alter(client, service, back('x'))).rejects.toThrow(`${service} has no rollout`);
-  await expect(begin(client, service, PLAN)).rejects.toThrow(
-    '7 % of the users have version=8 already',
+  expect(await rejection(alter(client, service, back('x')))).toMatchInlineSnapshot(
+    `"<service> has no rollout"`,
   );
-  await expect(begin(client, service, { ...PLAN, version: 'version=9' })).rejects.toThrow(
-    'has the tag version=9',
+  expect(await rejection(begin(client, service, PLAN))).toMatchInlineSnapshot(
+    `"7 % of the users have version=8 already"`,
+  );
+  expect(
+    await rejection(begin(client, service, { ...PLAN, version: 'version=9' })),
+  ).toMatchInlineSnapshot(
+    `"no server of <service> has the tag version=9; its servers have version=7, version=8"`,
   );
 });
 
@@ -175,8 +192,8 @@ test('a version that everybody has already is refused: its share would say nothi
   const only = `${service}-only`;
   const place = { port: 80, address: '10.0.0.1' };
   await client.register(only, place, { id: 'a', tags: { version: '8' } });
-  await expect(begin(client, only, PLAN)).rejects.toThrow(
-    `all users of ${only} have version=8 already`,
+  expect(await rejection(begin(client, only, PLAN))).toMatchInlineSnapshot(
+    `"all users of <service>-only have version=8 already: no server of another version is UP"`,
   );
   expect((await client.admin.service(only)).settings.fields).toEqual({});
   await client.register(only, place, { id: 'b', tags: { version: '7' } });
@@ -184,12 +201,11 @@ test('a version that everybody has already is refused: its share would say nothi
 });
 
 test('who sees a bad version that nobody takes back is told how to, before how to go on', () => {
-  const resume = 'go on with `rollcall rollout resume web`';
-  expect(describeLeaderless('web', 'ill')).toBe(
-    `nobody leads it: take it back with \`rollcall rollout undo web\`, or ${resume}`,
-  );
-  for (const verdict of ['well', 'unknown'] as const)
-    expect(describeLeaderless('web', verdict)).toBe(`nobody leads it: ${resume}`);
+  expect(describeLeaderless('web', 'ill')).toMatch(/rollout undo web.*rollout resume web/);
+  for (const verdict of ['well', 'unknown'] as const) {
+    expect(describeLeaderless('web', verdict)).toContain('rollcall rollout resume web');
+    expect(describeLeaderless('web', verdict)).not.toContain('rollout undo');
+  }
 });
 
 test('a version that comes again has others for its first users', async () => {

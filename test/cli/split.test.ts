@@ -55,20 +55,18 @@ test('the other settings stay, and nothing of a split that has ended', () => {
 
 describe('refused is', () => {
   test.each([
-    [
-      'a version that nobody runs',
-      shareOf('version=9', 5),
-      'no server of web has the tag version=9; its servers have version=7, version=8',
-    ],
-    ['a tag that is mistyped', shareOf('versoin=8', 5), 'did you mean version=8'],
-    ['the end of what was never begun', end, 'web has no split'],
-  ])('%s', (_, next, problem) => {
-    expect(() => made(both, next)).toThrow(problem);
+    ['a version that nobody runs', shareOf('version=9', 5)],
+    ['a tag that is mistyped', shareOf('versoin=8', 5)],
+    ['the end of what was never begun', end],
+  ])('%s', (_, next) => {
+    expect(() => made(both, next)).toThrowErrorMatchingSnapshot();
   });
 
   test('the next version before its first server, with what to do first and not with the present one as advice', () => {
     const start = () => made(both, shareOf('version=9', 5));
-    expect(start).not.toThrow('did you mean');
+    expect(start).toThrowErrorMatchingInlineSnapshot(
+      `[Exit: no server of web has the tag version=9; its servers have version=7, version=8]`,
+    );
     expect(start).toThrow(
       expect.objectContaining({
         remedy: expect.stringContaining('`rollcall split web version=9 --weight 0`'),
@@ -78,39 +76,21 @@ describe('refused is', () => {
 
   test('a version whose servers are all DOWN', () => {
     const down = served({ 8: 2 }, { state: 'DOWN' });
-    expect(() => made(down, shareOf('version=8', 5))).toThrow('is UP');
+    expect(() => made(down, shareOf('version=8', 5))).toThrowErrorMatchingInlineSnapshot(
+      `[Exit: no server of web with the tag version=8 is UP]`,
+    );
   });
 
   test.each([
-    [
-      'another version, while users have two',
-      25,
-      shareOf('version=9', 5),
-      '25 % of the users of web',
-    ],
-    ['the end, while users have two', 25, end, '25 % of the users of web'],
-    [
-      'the end, while old servers wait',
-      100,
-      end,
-      '2 servers without version=8 would get calls again',
-    ],
-    [
-      'another version, while old ones wait',
-      100,
-      shareOf('version=9', 5),
-      'version=9 has to wait: all users have version=8, and 1 server without version=8 would get calls again: v7-0',
-    ],
-    [
-      'another version, while a bad one waits',
-      0,
-      shareOf('version=9', 5),
-      'version=9 has to wait: nobody gets version=8, and 1 server with version=8 would get calls again: v8-0',
-    ],
-    ['the end, while a bad version waits', 0, end, '1 server with version=8 would get calls again'],
-  ])('%s', (_, weight, next, problem) => {
+    ['another version, while users have two', 25, shareOf('version=9', 5)],
+    ['the end, while users have two', 25, end],
+    ['the end, while old servers wait', 100, end],
+    ['another version, while old ones wait', 100, shareOf('version=9', 5)],
+    ['another version, while a bad one waits', 0, shareOf('version=9', 5)],
+    ['the end, while a bad version waits', 0, end],
+  ])('%s', (_, weight, next) => {
     const three = served({ 7: 1, 8: 1, 9: 1 });
-    expect(() => made(three, shareOf('version=8', weight), next)).toThrow(problem);
+    expect(() => made(three, shareOf('version=8', weight), next)).toThrowErrorMatchingSnapshot();
   });
 
   test('not the way back when its servers are gone', () => {
@@ -125,37 +105,52 @@ test('a service that does not exist is said to begin with its first server', asy
     instances: async () => ({ instances: [] }),
     services: async () => [{ service: 'web' }],
   } as unknown as Client;
-  await expect(readServed(client, 'shop')).rejects.toMatchObject({
-    message: "no service 'shop'",
-    remedy: expect.stringContaining('once its first server has registered'),
-  });
+  const { message, remedy } = await readServed(client, 'shop').catch((error) => error);
+  expect({ message, remedy }).toMatchInlineSnapshot(`
+    {
+      "message": "no service 'shop'",
+      "remedy": "list them with \`rollcall services\`; a new one is there once its first server has registered",
+    }
+  `);
 });
 
 test('what it does is said by server', () => {
   const split = { tag: 'version', value: '8', weight: 5, seed: 's' };
-  expect(describeSplit(both, split)).toEqual([
-    'web: version=8 gets 5 % of the users',
-    'with version=8: 2 servers, each with 2.5 % of the calls',
-    'others: 18 servers, each with 5.28 % of the calls',
-  ]);
-  expect(describeSplit(served({ 7: 1, 8: 1 }), split)[1]).toBe(
-    'with version=8: 1 server, with 5 % of the calls',
+  expect(describeSplit(both, split)).toMatchInlineSnapshot(`
+    [
+      "web: version=8 gets 5 % of the users",
+      "with version=8: 2 servers, each with 2.5 % of the calls",
+      "others: 18 servers, each with 5.28 % of the calls",
+    ]
+  `);
+  expect(describeSplit(served({ 7: 1, 8: 1 }), split)[1]).toMatchInlineSnapshot(
+    `"with version=8: 1 server, with 5 % of the calls"`,
   );
-  expect(describeSplit(served({ 7: 1 }), split)).toEqual([
-    'web: no server with version=8 is UP: the others serve all users, until one is; then version=8 gets 5 % of the users',
-  ]);
+  expect(describeSplit(served({ 7: 1 }), split)).toMatchInlineSnapshot(`
+    [
+      "web: no server with version=8 is UP: the others serve all users, until one is; then version=8 gets 5 % of the users",
+    ]
+  `);
   const planned = splitOf(made(served({ 7: 1 }), shareOf('version=8', 0)));
-  expect(describeSplit(served({ 7: 1 }), planned)[0]).toMatch(
-    /then version=8 gets 0 % of the users$/,
+  expect(describeSplit(served({ 7: 1 }), planned)[0]).toMatchInlineSnapshot(
+    `"web: no server with version=8 is UP: the others serve all users, until one is; then version=8 gets 0 % of the users"`,
   );
-  expect(describeSplit(served({ 8: 1 }), planned)).toEqual([
-    'web: only servers with version=8 are UP: they serve all users, until another is; then version=8 gets 0 % of the users',
-    '`rollcall split web --end` ends the split',
-  ]);
-  expect(describeSplit(served({}), split)).toEqual([
-    'web: no server is UP; version=8 gets 5 % of the users once both versions have one',
-  ]);
-  expect(describeSplit(both, undefined)).toEqual(['web: no split']);
+  expect(describeSplit(served({ 8: 1 }), planned)).toMatchInlineSnapshot(`
+    [
+      "web: only servers with version=8 are UP: they serve all users, until another is; then version=8 gets 0 % of the users",
+      "\`rollcall split web --end\` ends the split",
+    ]
+  `);
+  expect(describeSplit(served({}), split)).toMatchInlineSnapshot(`
+    [
+      "web: no server is UP; version=8 gets 5 % of the users once both versions have one",
+    ]
+  `);
+  expect(describeSplit(both, undefined)).toMatchInlineSnapshot(`
+    [
+      "web: no split",
+    ]
+  `);
 });
 
 test('the list of instances says who has which users', () => {
@@ -164,10 +159,18 @@ test('the list of instances says who has which users', () => {
     columns.at(-1)!.value(one),
     (row(one) as { side: string }).side,
   ]);
-  expect(shown).toEqual([
-    ['others together: 99.93 %', 'old'],
-    ['version=8: 0.07 %', 'new'],
-  ]);
+  expect(shown).toMatchInlineSnapshot(`
+    [
+      [
+        "others together: 99.93 %",
+        "old",
+      ],
+      [
+        "version=8: 0.07 %",
+        "new",
+      ],
+    ]
+  `);
 });
 
 test('a member that hangs does not hold up the list of instances: only one is asked', async () => {

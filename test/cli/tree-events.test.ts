@@ -54,7 +54,7 @@ describe('lines for people', () => {
   it('of a snapshot list its nodes, and say when it follows a gap', () => {
     const snapshot = { type: 'snapshot', revision: 12, nodes: [node('/a', 'x')] } as const;
     const [head, line] = texts([{ ...snapshot, marked: true }]);
-    expect(head).toBe('14:02:11 snapshot /a  1 node, after a gap  rev 12');
+    expect(head).toMatchInlineSnapshot(`"14:02:11 snapshot /a  1 node, after a gap  rev 12"`);
     expect(line).toMatch(/^ +\/a {2}x {2}rev 12$/);
   });
 

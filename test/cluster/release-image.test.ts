@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { noImage } from '../../scripts/release/image.mjs';
+import { mentioning } from '../support/errors.js';
 
 test('a release goes without the image where either program that makes it is missing', () => {
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
@@ -13,10 +14,10 @@ test('a release goes without the image where either program that makes it is mis
     asRoot.mockRestore();
     rmSync(folder, { recursive: true });
   });
-  const missing = 'that takes debootstrap and micromamba';
-  expect(noImage()).toBe(missing);
+  const missing = mentioning('debootstrap', 'micromamba');
+  expect(noImage()).toEqual(missing);
   writeFileSync(join(folder, 'debootstrap'), '', { mode: 0o755 });
-  expect(noImage()).toBe(missing);
+  expect(noImage()).toEqual(missing);
   writeFileSync(join(folder, 'micromamba'), '', { mode: 0o755 });
   expect(noImage()).toBeUndefined();
 });

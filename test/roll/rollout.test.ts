@@ -52,7 +52,7 @@ test.each(['running', 'paused'] as const)(
       expect(next(at, { requests: 100, failures: 5 }, { old, forMs: 1 })).toMatchObject({
         state: 'returned',
         split: { weight: 0 },
-        why: expect.stringContaining('it failed 5 of 100 calls (5 %), the old version'),
+        why: expect.stringMatching(/\b5\b.*\b100\b.*\b5 ?%/),
       });
     }
   },

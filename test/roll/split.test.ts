@@ -43,20 +43,23 @@ describe('the fields of a split', () => {
   });
 
   test.each([
-    ['split.weight', '100.01', 'a number from 0 to 100 with at most two decimals, not "100.01"'],
-    ['split.weight', '0.001', 'a number from 0 to 100 with at most two decimals'],
-    ['split.tag', 'version', 'a tag and its value, as version=8'],
-    ['split.seed', '', 'a text of 1 to 64 characters'],
-    ['split.seed', 's'.repeat(65), 'a text of 1 to 64 characters'],
-  ])('%s may not be "%s"', (name, value, problem) => {
+    ['split.weight', '100.01'],
+    ['split.weight', '0.001'],
+    ['split.tag', 'version'],
+    ['split.seed', ''],
+    ['split.seed', 's'.repeat(65)],
+  ])('%s may not be "%s"', (name, value) => {
     const settings = { ...NO_SETTINGS, fields: { ...fieldsOf(split), [name]: value } };
-    expect(settingsProblem(settings)).toContain(problem);
+    expect(settingsProblem(settings)).toContain(name);
+    expect(settingsProblem(settings)).toMatchSnapshot();
     expect(splitOf(settings)).toBeUndefined();
   });
 
   test('are all there, or none', () => {
     const { 'split.seed': _, ...fields } = fieldsOf(split);
-    expect(settingsProblem({ ...NO_SETTINGS, fields })).toContain('split.seed is missing');
+    expect(settingsProblem({ ...NO_SETTINGS, fields })).toMatchInlineSnapshot(
+      `"a split has the fields split.tag, split.weight, split.seed, and split.seed is missing"`,
+    );
     expect(splitOf({ fields })).toBeUndefined();
     expect(splitOf(NO_SETTINGS)).toBeUndefined();
   });

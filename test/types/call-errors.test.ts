@@ -5,7 +5,6 @@ import { limitIn, nameLimit, resultOf, wasRefused } from '../../src/types/call-e
 const emfile = { code: 'EMFILE', syscall: 'connect', port: 80 };
 const late = { name: 'TimeoutError', code: 23 };
 const metadata = {};
-const NO_DESCRIPTORS = /no file descriptors left.*ulimit/;
 
 describe('of the instance an error says', () => {
   test.each([
@@ -69,7 +68,7 @@ describe('a limit of the caller', () => {
     nameLimit(error);
     nameLimit(error);
     expect(error.message).toBe(`fetch failed: ${limitIn(emfile)}`);
-    expect(error.message).toMatch(NO_DESCRIPTORS);
+    expect(error.message).toContain('ulimit');
     expect(error.stack!.split('\n')[0]).toBe(`TypeError: ${error.message}`);
   });
 

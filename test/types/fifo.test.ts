@@ -67,7 +67,9 @@ test('a batch without its first entries holds the others, and begins at zero', (
 });
 
 test('a batch is never emptied by a slice', () => {
-  expect(() => dropFirst(build(['a']), 1)).toThrow('slice outside the batch');
+  expect(() => dropFirst(build(['a']), 1)).toThrowErrorMatchingInlineSnapshot(
+    `[AssertionError: slice outside the batch]`,
+  );
 });
 
 test('a builder starts anew after it gave its batch, and does not change what it gave', () => {

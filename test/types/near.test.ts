@@ -28,8 +28,8 @@ describe('near names', () => {
 
   it('read as a question', () => {
     expect(describeNear([])).toBe('');
-    expect(describeNear(['web'])).toBe('; did you mean web?');
-    expect(describeNear(['a', 'b', 'c'])).toBe('; did you mean a, b or c?');
+    expect(describeNear(['web'])).toMatchInlineSnapshot(`"; did you mean web?"`);
+    expect(describeNear(['a', 'b', 'c'])).toMatchInlineSnapshot(`"; did you mean a, b or c?"`);
   });
 
   it('cost little, however many and however long the names', () => {

@@ -32,7 +32,9 @@ test('a field that the message tells already is not repeated', () => {
   const clock = { nowMs: () => 0 };
   const notice = lackNotice({ logger: log, clock, metrics: { lacked: () => {} } });
   notice({ identities: who.split(' '), why, isRefused: true });
-  expect(log.since(0)[0]!.text).toBe(`refused: ${why} (who ${who})`);
+  expect(log.since(0)[0]!.text).toMatchInlineSnapshot(
+    `"refused: token:shop lacks "write /x" (who ip:10.0.0.7 token:shop)"`,
+  );
 });
 
 test('a log that repeats itself keeps its last lines, and long ones are cut', () => {

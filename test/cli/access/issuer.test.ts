@@ -4,6 +4,7 @@ import { keysProblem } from '../../../src/cli/commands/access.js';
 import { connect } from '../../../src/client/index.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { AUDIENCE, TestIssuer } from '../../support/issuer.js';
+import { redact } from '../../support/redact.js';
 
 test('keys that members cannot read are told of, with the reason', async () => {
   const issuer = await TestIssuer.start();
@@ -18,7 +19,9 @@ test('keys that members cannot read are told of, with the reason', async () => {
     return keysProblem(client, named);
   };
   expect(await ask('good', issuer)).toBeUndefined();
-  expect(await ask('silent', silent)).toMatch(/^no answer in \d+ ms$/);
+  expect(redact((await ask('silent', silent))!, { n: /\d+/g })).toMatchInlineSnapshot(
+    `"no answer in <n> ms"`,
+  );
   await issuer.stop();
   expect(await ask('gone', issuer)).toBe('ECONNREFUSED');
 }, 30_000);

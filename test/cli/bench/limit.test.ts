@@ -24,8 +24,8 @@ test.each([
   ['r2, the follower: its disk, 90 % of the time in fsync', 0.2, costOf({ disk: 0.9 }, 1)],
   ['the processors of this machine, 99 % busy', 0.2, costOf({}, 0.99)],
   ['nothing measured here is at its limit', 0.2, { members: [], machine: 0.1 }],
-])('%s', (text, busy, cost) => {
-  expect(describeLimit({ busy }, cost)).toContain(text);
+])('%s', (_summary, busy, cost) => {
+  expect(describeLimit({ busy }, cost)).toMatchSnapshot();
 });
 
 test('a member that was started anew meanwhile has no cost', () => {
@@ -58,6 +58,6 @@ test('a rate is held when nearly all are answered within a second', () => {
 test('what threads report is one figure', () => {
   const merged = merge([outcomeOf(10, [['TIMEOUT', 1]]), outcomeOf(30, [['TIMEOUT', 2]], 4)]);
   expect(merged.latencies.get('all')!.count).toBe(200);
-  expect(describeFailed(merged)).toBe('failed: 3 TIMEOUT, 4 not even sent');
-  expect(describeFailed(outcomeOf(1))).toBe('none failed');
+  expect(describeFailed(merged)).toMatchInlineSnapshot(`"failed: 3 TIMEOUT, 4 not even sent"`);
+  expect(describeFailed(outcomeOf(1))).toMatchInlineSnapshot(`"none failed"`);
 });

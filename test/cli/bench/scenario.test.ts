@@ -14,7 +14,7 @@ describe('a scenario', () => {
     const program = await createProgram(['bench']);
     const bench = program.commands.find((command) => command.name() === 'bench')!;
     bench.configureOutput({ writeOut: (text) => (help += text) }).outputHelp();
-    const shown = /the defaults:\n(.*?)\n\n/s.exec(help)![1]!;
+    const shown = /:\n((?: {2}[^\n]*\n)*? {2}services: .*?)\n\n/s.exec(help)![1]!;
     expect(await parseScenario(shown.replace(/^ {2}/gm, ''))).toEqual(DEFAULT_SCENARIO);
     expect(await parseScenario('')).toEqual(DEFAULT_SCENARIO);
   });
@@ -25,19 +25,19 @@ describe('a scenario', () => {
   });
 
   test.each([
-    ['service: 2', 'service is not a setting; did you mean services?'],
-    ['services: 0', 'services: must be a whole number from 1 to 1000'],
-    ['bytes: 1e9', 'bytes: must be a whole number from 1 to 1048576'],
-    ['mix: { gett: 1 }', 'gett is not a setting; did you mean get'],
-    ['mix: { get: -1 }', 'mix: get: must be a share, a number from 0'],
-    ['mix: { get: many }', 'mix: get: must be a share'],
-    ['mix: { get: 0 }', 'mix: at least one operation needs a share above 0'],
-    ['mix: 5', 'mix: must be operations with their shares, such as "get: 30"'],
-    ['- 1', 'a scenario must be settings, one per line'],
-    ['services: [', 'the scenario is not valid YAML'],
-    ['a: &a [1]\nb: *a', 'the scenario is not valid YAML'],
-  ])('is refused: %s', async (text, problem) => {
-    await expect(parseScenario(text)).rejects.toThrow(problem);
+    'service: 2',
+    'services: 0',
+    'bytes: 1e9',
+    'mix: { gett: 1 }',
+    'mix: { get: -1 }',
+    'mix: { get: many }',
+    'mix: { get: 0 }',
+    'mix: 5',
+    '- 1',
+    'services: [',
+    'a: &a [1]\nb: *a',
+  ])('is refused: %s', async (text) => {
+    await expect(parseScenario(text)).rejects.toThrowErrorMatchingSnapshot();
   });
 });
 

@@ -14,6 +14,7 @@ import { readCredentials } from '../../../src/trust/credentials.js';
 import { CertificateFolder } from '../../support/credentials.js';
 import { needs } from '../../support/needs.js';
 import { opensslMissing } from '../../support/openssl.js';
+import { redact } from '../../support/redact.js';
 
 const folder = new CertificateFolder();
 const dir = join(folder.path, 'certs');
@@ -38,6 +39,13 @@ async function cert(...line: string[]): Promise<string> {
   }
   return printed;
 }
+
+/** The error message of a command that must fail, without the temporary directory. */
+const failure = (...line: string[]): Promise<string> =>
+  cert(...line).then(
+    () => expect.fail('expected a failure'),
+    ({ message }: Error) => redact(message, { dir }),
+  );
 
 beforeAll(async () => {
   await cert('init', '--cluster', 'demo');
@@ -94,12 +102,16 @@ it('passes the strict check of openssl, for both purposes and each name', (conte
 
 it('overwrites nothing, and leaves nothing half done', async () => {
   const before = ['ca.crt', 'ca.key', 'r1.crt', 'r1.key'].map(textOf);
-  await expect(cert('init')).rejects.toThrow('ca.key is there already');
-  await expect(cert('member', 'r1')).rejects.toThrow('r1.key is there already');
-  await expect(cert('member', 'ca', '--renew')).rejects.toThrow('ca.crt is not of rollcall://demo');
-  await expect(cert('member', 'ca', '--renew', '--host', 'a')).rejects.toThrow('is not of');
+  expect(await failure('init')).toMatchInlineSnapshot(`"<dir>/ca.key is there already"`);
+  expect(await failure('member', 'r1')).toMatchInlineSnapshot(`"<dir>/r1.key is there already"`);
+  expect(await failure('member', 'ca', '--renew')).toMatchInlineSnapshot(
+    `"<dir>/ca.crt is not of rollcall://demo/member/ca"`,
+  );
+  expect(await failure('member', 'ca', '--renew', '--host', 'a')).toMatchInlineSnapshot(
+    `"<dir>/ca.crt is not of rollcall://demo/member/ca"`,
+  );
   folder.write('certs/r5.crt', 'mine');
-  await expect(cert('member', 'r5')).rejects.toThrow('r5.crt is there already');
+  expect(await failure('member', 'r5')).toMatchInlineSnapshot(`"<dir>/r5.crt is there already"`);
   expect(() => statSync(pathOf('r5.key'))).toThrow('ENOENT');
   expect(['ca.crt', 'ca.key', 'r1.crt', 'r1.key'].map(textOf)).toEqual(before);
 });
@@ -114,29 +126,41 @@ it('renews with the names that were there', async () => {
   await cert('member', 'r1', '--renew');
   expect(statSync(pathOf('r1.key')).mode & 0o777, 'not everybody').toBe(0o640);
   const shown = await cert('show', pathOf('r1.crt'));
-  expect(shown).toMatch(/^member +r1 of cluster demo$/m);
+  expect(shown.match(/^member .*/m)?.[0]).toMatchInlineSnapshot(`"member    r1 of cluster demo"`);
   expect(shown).toMatch(/^names +DNS:localhost, .*DNS:r1\.example, IP Address:10\.0\.0\.1, /m);
-  expect(shown).toMatch(/^problems +none$/m);
+  expect(shown.match(/^problems .*/m)?.[0]).toMatchInlineSnapshot(`"problems  none"`);
 });
 
 it('makes one for all members, and never by accident', async () => {
-  expect(await cert('member', '--any', '--host', '*.rollcall.example')).toContain('each member');
-  expect(await cert('show', pathOf('any.crt'))).toMatch(/^member +any of cluster demo$/m);
-  await expect(cert('member', 'any')).rejects.toThrow('"any" stands for every member');
-  await expect(cert('member')).rejects.toThrow('one member, or all of them?');
-  await expect(cert('member', 'r1', '--any')).rejects.toThrow('one member, or all of them?');
+  const created = await cert('member', '--any', '--host', '*.rollcall.example');
+  expect(
+    redact(created, { dir, date: /[A-Z][a-z]{2} +\d+ [\d:]{8} \d{4} GMT/g }),
+  ).toMatchInlineSnapshot(`
+    "<dir>/any.crt, <dir>/any.key: each member of cluster demo, until <date>
+    "
+  `);
+  expect(await cert('show', pathOf('any.crt'))).toMatch(/^member +any\b.*\bdemo$/m);
+  await expect(cert('member', 'any')).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[UsageError: "any" stands for every member]`,
+  );
+  await expect(cert('member')).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[UsageError: one member, or all of them?]`,
+  );
+  await expect(cert('member', 'r1', '--any')).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[UsageError: one member, or all of them?]`,
+  );
 });
 
 it.each([
-  [['member', 'r 2'], 'the name of a member is'],
-  [['init', '--cluster', 'a..b'], 'the name of a cluster is'],
-  [['member', 'r2', '--host', 'münchen.example'], 'xn--'],
-  [['member', 'r2', '--host', 'r2.'], 'as DNS has it'],
-  [['member', 'r2', '--days', '0'], '1 or more'],
-  [['member', 'r2', '--days', '99999'], 'at most 36500'],
-  [['show', 'package.json'], 'holds no certificate'],
-])('%j is refused', async (line, text) => {
-  await expect(cert(...line)).rejects.toThrow(text);
+  [['member', 'r 2']],
+  [['init', '--cluster', 'a..b']],
+  [['member', 'r2', '--host', 'münchen.example']],
+  [['member', 'r2', '--host', 'r2.']],
+  [['member', 'r2', '--days', '0']],
+  [['member', 'r2', '--days', '99999']],
+  [['show', 'package.json']],
+])('%j is refused', async (line) => {
+  expect(await failure(...line)).toMatchSnapshot();
 });
 
 it('outlives its CA in no case', async () => {

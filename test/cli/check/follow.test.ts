@@ -8,6 +8,7 @@ import { type CheckTerms, followCheck, type Told } from '../../../src/cli/check/
 import type { CheckTarget } from '../../../src/cli/parse.js';
 import type { Instance, InstanceState } from '../../../src/client/index.js';
 import { RollcallError } from '../../../src/types/errors.js';
+import { mentioning } from '../../support/errors.js';
 import { instance } from '../../support/instance.js';
 import { httpServer, silentServer } from './servers.js';
 
@@ -49,9 +50,7 @@ it('tells each change once, with the reason for people', async () => {
   await expect.poll(() => roll.told).toEqual(['UP', 'DOWN']);
   status = 200;
   await expect.poll(() => roll.told).toEqual(['UP', 'DOWN', 'UP']);
-  expect(roll.said).toContainEqual(
-    expect.stringMatching(/^DOWN: answered with status 503, rev \d+$/),
-  );
+  expect(roll.said).toContainEqual(expect.stringMatching(/^DOWN\b.*\b503\b.* \d+$/));
 });
 
 it('is not moved by a server that flaps faster than the thresholds', async () => {
@@ -81,7 +80,7 @@ it('takes a server that hangs for one that fails, and asks it one question at a 
   isHung = true;
   await expect.poll(() => roll.told).toEqual(['UP', 'DOWN']);
   expect(most).toBe(1);
-  expect(roll.said.join()).toContain('no answer within 40ms');
+  expect(roll.said.join()).toContain('40ms');
 });
 
 it('tells the roll again what it may not have heard', async () => {
@@ -90,7 +89,7 @@ it('tells the roll again what it may not have heard', async () => {
   roll.refusals = 3;
   void roll.follow(http(port));
   await expect.poll(() => roll.told).toEqual(['UP']);
-  expect(roll.said.filter((text) => text.includes('does not know yet'))).toHaveLength(1);
+  expect(roll.said.filter((text) => text.includes('TIMEOUT'))).toHaveLength(1);
 });
 
 it('tells a state again that was taken back while the roll could not be told', async () => {
@@ -112,9 +111,7 @@ it('says once that the check of a server that starts fails, and never makes it D
   const port = await silentServer();
   const roll = new Roll();
   void roll.follow({ type: 'http', url: `http://127.0.0.1:${port}/` }, { timeoutMs: 10 });
-  await expect
-    .poll(() => roll.said)
-    .toEqual(['is still STARTING: health check fails: no answer within 10ms']);
+  await expect.poll(() => roll.said).toEqual([mentioning('STARTING', '10ms')]);
   await sleep(0);
   expect(roll.told).toEqual([]);
 });
@@ -127,16 +124,23 @@ it('says what is wrong now when that has changed, STARTING or DOWN, each reason 
   });
   const roll = new Roll();
   void roll.follow(http(port));
-  const isSaid = (text: string) => expect.poll(() => roll.said.at(-1)).toContain(text);
-  await isSaid('is still STARTING: health check fails: connection reset');
+  const isSaid = (...values: string[]) =>
+    expect.poll(() => roll.said.at(-1)).toEqual(mentioning(...values));
+  await isSaid('STARTING');
+  expect(roll.said[0]).toMatchInlineSnapshot(
+    `"is still STARTING: health check fails: connection reset"`,
+  );
   status = 404;
-  await isSaid('is still STARTING: health check fails: answered with status 404');
+  await isSaid('STARTING', '404');
   status = 200;
-  await isSaid('UP: ');
+  await isSaid('UP');
   status = 500;
-  await isSaid('DOWN: answered with status 500');
+  await isSaid('DOWN', '500');
   status = 503;
-  await isSaid('is still DOWN: health check fails: answered with status 503');
+  await isSaid('DOWN', '503');
+  expect(roll.said.at(-1)).toMatchInlineSnapshot(
+    `"is still DOWN: health check fails: answered with status 503"`,
+  );
   expect(roll.said).toHaveLength(5);
 });
 

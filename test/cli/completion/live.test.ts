@@ -25,9 +25,20 @@ it('instances are those on the roll, then those that left, with how', async () =
     endpoints: undefined,
     live: 'instances',
   };
-  expect(await liveNames(client, place)).toEqual([
-    { value: 'web/here', about: '127.0.0.1:1 UP' },
-    { value: 'web/here-again', about: '127.0.0.1:2 UP' },
-    { value: 'web/gone', about: 'left: closed' },
-  ]);
+  expect(await liveNames(client, place)).toMatchInlineSnapshot(`
+    [
+      {
+        "about": "127.0.0.1:1 UP",
+        "value": "web/here",
+      },
+      {
+        "about": "127.0.0.1:2 UP",
+        "value": "web/here-again",
+      },
+      {
+        "about": "left: closed",
+        "value": "web/gone",
+      },
+    ]
+  `);
 });

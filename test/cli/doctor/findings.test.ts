@@ -75,131 +75,51 @@ function found(...given: Parameters<typeof facts>) {
 it('finds nothing where all is well, and says what it looked at', () => {
   const well = facts(member('r3'));
   expect(findAll(well)).toEqual([]);
-  expect(reportLines(well, [], (text) => text)).toEqual([
-    'ok       quorum, members, services, ports, disk, files, memory, load, clocks, versions, certificates, access',
-    '3 members examined: 0 findings',
-  ]);
+  expect(reportLines(well, [], (text) => text)).toMatchInlineSnapshot(`
+    [
+      "ok       quorum, members, services, ports, disk, files, memory, load, clocks, versions, certificates, access",
+      "3 members examined: 0 findings",
+    ]
+  `);
 });
 
 describe('of r3 it finds', () => {
   const way = { member: 'r2', address: 'r2:8656', ms: 1, problem: 'ECONNREFUSED' };
   const day = 86_400_000;
-  const rows: [string, MemberFacts, string, string][] = [
-    [
-      'a slow disk',
-      member('r3', { disk: { writesMs: [18, 22, 60] } }),
-      'warning disk r3: a small write takes 22 ms until it is on its disk, and up to 60 ms',
-      'local SSD',
-    ],
+  const rows: [string, MemberFacts][] = [
+    ['a slow disk', member('r3', { disk: { writesMs: [18, 22, 60] } })],
     [
       'a disk that stalls',
       member('r3', { disk: { writesMs: [900], problem: '7 of 8 writes did not end' } }),
-      'broken disk r3: it cannot write to its disk as it should: 7 of 8 writes did not end',
-      'iostat',
     ],
-    [
-      'a disk that is nearly full',
-      member('r3', { disk: { freeBytes: 2 * GIB } }),
-      'warning disk r3: its disk has 2.0 GiB of 100 GiB left',
-      'make room',
-    ],
-    [
-      'few files',
-      member('r3', { files: { max: 1_024, connectionsMax: 512 } }),
-      'warning files r3: it may open only 1024 files, which leaves room for 512 connections of clients',
-      'LimitNOFILE=20512',
-    ],
-    [
-      'files that are nearly all open',
-      member('r3', { files: { open: 60_000 } }),
-      'broken files r3: it has 60000 files and connections open, and may open 65536',
-      'ulimit -n',
-    ],
-    [
-      'little memory',
-      member('r3', { memory: { residentBytes: 3.5 * GIB } }),
-      'warning memory r3: it takes 3.5 GiB of the 4.0 GiB that it may have',
-      'more memory',
-    ],
-    [
-      'a heap that is nearly full',
-      member('r3', { memory: { heapBytes: 1.9 * GIB } }),
-      'warning memory r3: its heap takes 1.9 GiB of at most 2.0 GiB',
-      '--max-old-space-size',
-    ],
-    [
-      'memory on disk',
-      member('r3', { memory: { swappedBytes: GIB } }),
-      'warning memory r3: 1.0 GiB of its memory were moved to disk, and each use of them waits',
-      'swap off',
-    ],
-    [
-      'a machine with too much to do',
-      member('r3', { load: { average: 9 } }),
-      'warning load r3: its machine has 2 processors, and work for 9',
-      'top',
-    ],
-    [
-      'a loop that is held up',
-      member('r3', { load: { heldUpMs: 400 } }),
-      'warning load r3: it was held up for 400 ms at a time',
-      'processor of its own',
-    ],
-    [
-      'a closed port between members',
-      member('r3', { ways: [{ ...way, port: 'peer' }] as never }),
-      'broken ports r3: it does not reach the peer port of r2 at r2:8656: ECONNREFUSED',
-      'firewalls',
-    ],
-    [
-      'a closed port of clients',
-      member('r3', { ways: [{ ...way, port: 'client' }] as never }),
-      'warning ports r3: it does not reach the client port of r2 at r2:8656: ECONNREFUSED',
-      'clients on its machine',
-    ],
-    [
-      'a clock that is off',
-      { ...member('r3'), clock: { aheadMs: -60_000, withinMs: 2 } },
-      'warning clocks r3: its clock is 1m behind the others',
-      'chrony',
-    ],
-    [
-      'an old build',
-      member('r3', {}, { version: '0.0.9' }),
-      'warning versions : the members run different builds: ' +
-        'r1, r2: 0.1.0 (cluster version 8); r3: 0.0.9 (cluster version 8)',
-      'upgrade the others',
-    ],
-    [
-      'a certificate that ends',
-      member('r3', {}, { certificateEndsAt: NOW + 3 * day }),
-      'warning certificates r3: its certificate ends on 2026-12-25',
-      'rollcall cert member r3 --renew',
-    ],
-    [
-      'a certificate that has ended',
-      member('r3', {}, { certificateEndsAt: NOW - day }),
-      'broken certificates r3: its certificate has ended on 2026-12-21',
-      'renew it',
-    ],
+    ['a disk that is nearly full', member('r3', { disk: { freeBytes: 2 * GIB } })],
+    ['few files', member('r3', { files: { max: 1_024, connectionsMax: 512 } })],
+    ['files that are nearly all open', member('r3', { files: { open: 60_000 } })],
+    ['little memory', member('r3', { memory: { residentBytes: 3.5 * GIB } })],
+    ['a heap that is nearly full', member('r3', { memory: { heapBytes: 1.9 * GIB } })],
+    ['memory on disk', member('r3', { memory: { swappedBytes: GIB } })],
+    ['a machine with too much to do', member('r3', { load: { average: 9 } })],
+    ['a loop that is held up', member('r3', { load: { heldUpMs: 400 } })],
+    ['a closed port between members', member('r3', { ways: [{ ...way, port: 'peer' }] as never })],
+    ['a closed port of clients', member('r3', { ways: [{ ...way, port: 'client' }] as never })],
+    ['a clock that is off', { ...member('r3'), clock: { aheadMs: -60_000, withinMs: 2 } }],
+    ['an old build', member('r3', {}, { version: '0.0.9' })],
+    ['a certificate that ends', member('r3', {}, { certificateEndsAt: NOW + 3 * day })],
+    ['a certificate that has ended', member('r3', {}, { certificateEndsAt: NOW - day })],
     [
       'new certificate files that cannot be used',
       member('r3', { certificateProblem: 'the key does not fit' }),
-      'warning certificates r3: its new certificate files are not taken: the key does not fit',
-      'correct the files',
     ],
     [
       'a machine that was not examined',
       { ...member('r3'), examination: undefined, unexamined: 'not permitted' },
-      'warning members r3: its machine was not examined: not permitted',
-      'upgrade it',
     ],
   ];
 
-  it.each(rows)('%s', (_, third, line, remedy) => {
+  it.each(rows)('%s', (_, third) => {
     const { lines, remedies } = found(third);
-    expect(lines).toEqual([line]);
-    expect(remedies[0]).toContain(remedy);
+    expect(lines).toHaveLength(1);
+    expect({ line: lines[0], remedy: remedies[0] }).toMatchSnapshot();
   });
 });
 
@@ -208,13 +128,17 @@ it('machines that it may not examine are one finding, and nothing of them is sai
   const members = ['r1', 'r2', 'r3'].map((name) => ({ ...member(name), ...refused }));
   const all = { ...facts(members[2]!), members };
   const findings = findAll(all);
-  expect(findings.map(({ who, what }) => `${who}: ${what}`)).toEqual([
-    ': no machine was examined: not permitted',
-  ]);
-  expect(reportLines(all, findings, (text) => text).slice(-2)).toEqual([
-    'ok       quorum, services, clocks, versions, certificates, access',
-    '0 of 3 members examined, without r1, r2, r3: 1 finding',
-  ]);
+  expect(findings.map(({ who, what }) => `${who}: ${what}`)).toMatchInlineSnapshot(`
+    [
+      ": no machine was examined: not permitted",
+    ]
+  `);
+  expect(reportLines(all, findings, (text) => text).slice(-2)).toMatchInlineSnapshot(`
+    [
+      "ok       quorum, services, clocks, versions, certificates, access",
+      "0 of 3 members examined, without r1, r2, r3: 1 finding",
+    ]
+  `);
 });
 
 it('a member that strangers may join through is found once rules keep clients out', () => {
@@ -235,24 +159,38 @@ it('a member that strangers may join through is found once rules keep clients ou
 
 it('a dead member is broken, and what it does to the quorum comes beside it', () => {
   const { lines, remedies } = found(member('r3', {}, null));
-  expect(lines).toEqual([
-    'broken members r3: does not answer r1',
-    'warning quorum : one more loss stops writes',
-  ]);
-  expect(remedies[0]).toContain('restart it');
+  expect(lines).toMatchInlineSnapshot(`
+    [
+      "broken members r3: does not answer r1",
+      "warning quorum : one more loss stops writes",
+    ]
+  `);
+  expect(remedies[0]).toMatchInlineSnapshot(
+    `"restart it, also when its process still runs, or see its log; if its disk is lost, start it on an empty directory with --join"`,
+  );
 });
 
 it('a member that others hear and that was not examined is no dead one, and nothing of it is said to be well', () => {
   const third = member('r3', {}, null);
   const heard = { ...third, member: { ...third.member, role: 'follower' } };
   const { lines, remedies } = found(heard);
-  expect(lines).toEqual(['warning members r3: its machine was not examined: r1 does not hear it']);
-  expect(remedies[0]).toContain('ask again');
-  expect(reportLines(facts(heard), findAll(facts(heard)), (text) => text).slice(-3)).toEqual([
-    'ok       quorum, services, versions, access',
-    'ok       of r1, r2: ports, disk, files, memory, load, clocks, certificates',
-    '2 of 3 members examined, without r3: 1 finding',
-  ]);
+  expect(lines).toMatchInlineSnapshot(`
+    [
+      "warning members r3: its machine was not examined: r1 does not hear it",
+    ]
+  `);
+  expect(remedies[0]).toMatchInlineSnapshot(
+    `"ask again; if that does not help, upgrade it if it is older than this command, or ask with a role that may operate"`,
+  );
+  expect(
+    reportLines(facts(heard), findAll(facts(heard)), (text) => text).slice(-3),
+  ).toMatchInlineSnapshot(`
+    [
+      "ok       quorum, services, versions, access",
+      "ok       of r1, r2: ports, disk, files, memory, load, clocks, certificates",
+      "2 of 3 members examined, without r3: 1 finding",
+    ]
+  `);
 });
 
 it('without a leader nobody is blamed for following none, and nothing is said to be well that was not looked at', () => {
@@ -278,12 +216,21 @@ it('a clock is not blamed for what the others took to answer', () => {
 it('a service without anybody is broken, one that is short is a warning', () => {
   const of = (service: string, up: number) => summary({ service, expected: 10, up });
   const { lines } = found(member('r3'), { short: [of('web', 1), of('api', 0)] });
-  expect(lines).toEqual(['broken services api: 0 of 10 UP', 'warning services web: 1 of 10 UP']);
+  expect(lines).toMatchInlineSnapshot(`
+    [
+      "broken services api: 0 of 10 UP",
+      "warning services web: 1 of 10 UP",
+    ]
+  `);
 });
 
 it('a service with suspects is named, and what to do about them', () => {
   const web = summary({ service: 'web', expected: 0, up: 6, suspect: 4 });
   const { lines, remedies } = found(member('r3'), { short: [web] });
-  expect(lines).toEqual(['warning services web: 6 UP, 4 SUSPECT']);
+  expect(lines).toMatchInlineSnapshot(`
+    [
+      "warning services web: 6 UP, 4 SUSPECT",
+    ]
+  `);
   expect(remedies[0]).toContain('rollcall deregister web --suspects');
 });

@@ -57,9 +57,13 @@ describe('what members remember', () => {
   it('does not tell of a leader that led before, and whom a member found when it started', () => {
     const found = leads('r2', 8, NOW);
     const started = seenBy('r3', NOW - 1_000, found);
-    expect(past(seenBy('r1', 0), seenBy('r2', 0), started).map(describeEvent)).toEqual([
-      'r3 started',
-    ]);
+    expect(
+      past(seenBy('r1', 0), seenBy('r2', 0), started).map(describeEvent),
+    ).toMatchInlineSnapshot(`
+      [
+        "r3 started",
+      ]
+    `);
     expect(past(seenBy('r1', 0, found), seenBy('r2', 0), started)).toContainEqual(found);
     expect(past(started)).toContainEqual(found);
   });
@@ -67,9 +71,11 @@ describe('what members remember', () => {
   it('tells how long there was no leader by whoever was awake all the time', () => {
     const awake = seenBy('r3', 0, leads('', 3, NOW - 14_000), leads('r3', 4, NOW + 20, 14_020));
     const asleep = ['r1', 'r2'].map((name) => seenBy(name, 0, leads('r3', 4, NOW, 9)));
-    expect(past(...asleep, awake).map(describeEvent)).toEqual([
-      'r3 leads, term 4, after 14s without a leader',
-    ]);
+    expect(past(...asleep, awake).map(describeEvent)).toMatchInlineSnapshot(`
+      [
+        "r3 leads, term 4, after 14s without a leader",
+      ]
+    `);
   });
 
   it('tells of a leader that was asleep, and comes back in its term', () => {
@@ -79,10 +85,14 @@ describe('what members remember', () => {
     const asleep = seenBy('r1', since, leads('r2', 2, NOW + 8));
     const awake = seenBy('r3', since, elected, leads('', 2, NOW - 23_000), back);
     const events = past(seenBy('r2', since, elected), awake, asleep);
-    expect(events.filter(({ type }) => type === 'leader').map(describeEvent)).toEqual([
-      'r2 leads, term 2, after 300ms without a leader',
-      'r3: r2 leads, term 2, after 23s without a leader',
-    ]);
+    expect(
+      events.filter(({ type }) => type === 'leader').map(describeEvent),
+    ).toMatchInlineSnapshot(`
+      [
+        "r2 leads, term 2, after 300ms without a leader",
+        "r3: r2 leads, term 2, after 23s without a leader",
+      ]
+    `);
   });
 
   it('does not take a member that starts for a leader that comes back', () => {
@@ -105,7 +115,12 @@ describe('what members remember', () => {
     const members = [seenBy('r1', NOW - 5_000), seenBy('r2', 0)];
     const acts = [{ ...act, action: 'drain' as const }, { ...act, time: 0 } as never];
     const events = mergePast({ members, acts, since: NOW - 60_000 });
-    expect(events.map(describeEvent)).toEqual(['r1 started', 'web/a by ann "x"']);
+    expect(events.map(describeEvent)).toMatchInlineSnapshot(`
+      [
+        "r1 started",
+        "web/a by ann "x"",
+      ]
+    `);
   });
 });
 
@@ -118,7 +133,11 @@ describe('what members warn of', () => {
   it('is one row while it goes on, with who says it and how often', () => {
     const often = [0, 60_000, 120_000].map((after) => warned(NOW + after));
     const events = past(seenBy('r1', 0, ...often), seenBy('r3', 0, warned(NOW + 1_000)));
-    expect(events.map(describeEvent)).toEqual([`r1, r3: ${text} (4 times within 2m)`]);
+    expect(events.map(describeEvent)).toMatchInlineSnapshot(`
+      [
+        "r1, r3: refused: token:shop lacks "write /x" (4 times within 2m)",
+      ]
+    `);
     expect(eventRow(events[0]!)).toMatchObject({ members: ['r1', 'r3'], count: 4 });
   });
 
@@ -130,8 +149,8 @@ describe('what members warn of', () => {
 
 describe('in words', () => {
   it('a crowd begins with what its instances have in common', () => {
-    expect(describeEvent(CROWD)).toBe(
-      '200 instances within 8s: zone b; attached through r1 (187 of 200); expired; web 150, api 50',
+    expect(describeEvent(CROWD)).toMatchInlineSnapshot(
+      `"200 instances within 8s: zone b; attached through r1 (187 of 200); expired; web 150, api 50"`,
     );
   });
 
@@ -154,8 +173,8 @@ describe('in words', () => {
       { ...CROWD, shares },
     ];
     const told = await tellStayed(instances, events);
-    expect(describeEvent(told[0]!)).toBe(
-      '200 instances within 8s: all of zone b; version 4 (3 others stayed); attached through r1 (187 of 200); expired; web 150, api 50',
+    expect(describeEvent(told[0]!)).toMatchInlineSnapshot(
+      `"200 instances within 8s: all of zone b; version 4 (3 others stayed); attached through r1 (187 of 200); expired; web 150, api 50"`,
     );
     expect(asked).toEqual(['web', 'api']);
   });
@@ -176,16 +195,18 @@ describe('in words', () => {
   it('a single one is named', () => {
     const shares = CROWD.shares.slice(2, 4).map((share) => ({ ...share, count: 1 }));
     const one = { ...CROWD, until: NOW, count: 1, sample: 1, names: ['web/a'], shares };
-    expect(describeEvent(one)).toBe('web/a: zone b; expired');
+    expect(describeEvent(one)).toMatchInlineSnapshot(`"web/a: zone b; expired"`);
   });
 
   it('what only the record says may be less than it was', () => {
-    expect(describeEvent({ ...CROWD, isPartial: true })).toMatch(/^at least 200 instances/);
+    expect(describeEvent({ ...CROWD, isPartial: true })).toMatchInlineSnapshot(
+      `"at least 200 instances within 8s: zone b; attached through r1 (187 of 200); expired; web 150, api 50"`,
+    );
   });
 
   it('a leader is told with the time without one', () => {
-    expect(describeEvent(leads('r2', 8, NOW, 620))).toBe(
-      'r2 leads, term 8, after 620ms without a leader',
+    expect(describeEvent(leads('r2', 8, NOW, 620))).toMatchInlineSnapshot(
+      `"r2 leads, term 8, after 620ms without a leader"`,
     );
   });
 });

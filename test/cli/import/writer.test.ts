@@ -32,12 +32,18 @@ function node(path: string, changes: Partial<MovedNode> = {}): MovedNode {
   return { path, data: Buffer.from(path), ...plain, ...changes };
 }
 
-async function write(nodes: readonly MovedNode[], overwrite = false): Promise<string> {
+/** The nonzero counters of `tally`. */
+function countsOf({ fates, ephemerals, leftOut }: Tally): Record<string, number> {
+  const counts = Object.entries({ ...fates, ephemerals, leftOut });
+  return Object.fromEntries(counts.filter(([, count]) => count > 0));
+}
+
+async function write(nodes: readonly MovedNode[], overwrite = false): Promise<Tally> {
   const tally = new Tally();
   const writer = new TreeWriter(client, { tally, overwrite });
   for (const each of nodes) await writer.add(each);
   await writer.end();
-  return tally.describe();
+  return tally;
 }
 
 /** 20 jobs, more than go into one transaction. */
@@ -49,7 +55,7 @@ const queue = (top: string): MovedNode[] => [
 ];
 
 test('the next sequential node sorts last, and versions go on', async () => {
-  expect(await write(queue('/queue'))).toBe('21 nodes created');
+  expect(countsOf(await write(queue('/queue')))).toEqual({ created: 21 });
   const { path } = await client.create('/queue/job-', '', { sequential: true });
   expect(path).toBe('/queue/job-0000001000');
   expect((await client.get('/queue'))?.stat.version).toBe(7);
@@ -62,29 +68,33 @@ test('a run that was cut off is completed by the next, and the one after that wr
   for (const each of nodes.slice(0, 18)) await cut.add(each);
   const there = tally.fates.created;
   expect(there).toBeGreaterThan(0);
-  expect(await write(nodes)).toBe(`${21 - there} nodes created, ${there} there already`);
+  expect(countsOf(await write(nodes))).toEqual({ created: 21 - there, there });
   expect((await client.get('/cut'))?.stat.createCount).toBe(1_000);
   const { revision } = await client.list('/');
-  expect(await write(nodes)).toBe('0 nodes created, 21 there already');
+  expect(countsOf(await write(nodes))).toEqual({ there: 21 });
   expect((await client.list('/')).revision).toBe(revision);
 });
 
 test('a list that lets nobody create comes into force behind the last child', async () => {
   const nodes = [node('/listed', { acl: READERS }), node('/listed/a', { acl: READERS })];
-  expect(await write(nodes)).toBe('2 nodes created');
+  expect(countsOf(await write(nodes))).toEqual({ created: 2 });
   for (const { path } of nodes) expect((await client.acl(path))?.acl).toEqual(READERS);
-  expect(await write(nodes)).toBe('0 nodes created, 2 there already');
+  expect(countsOf(await write(nodes))).toEqual({ there: 2 });
   const more = [...nodes, node('/listed/b'), node('/beside')];
-  expect(await write(more)).toBe('1 node created, 2 there already, 1 left out');
+  expect((await write(more)).describe()).toMatchInlineSnapshot(
+    `"1 node created, 2 there already, 1 left out"`,
+  );
 });
 
 test('what differs stays, unless it is to be replaced', async () => {
   await write([node('/differs'), node('/differs/a')]);
   const other = [node('/differs'), node('/differs/a', { data: null, version: 9 })];
-  expect(await write(other)).toBe(
-    '0 nodes created, 1 there already, 1 differ and stay (--overwrite replaces them)',
+  expect((await write(other)).describe()).toMatchInlineSnapshot(
+    `"0 nodes created, 1 there already, 1 differ and stay (--overwrite replaces them)"`,
   );
-  expect(await write(other, true)).toBe('0 nodes created, 1 replaced, 1 there already');
+  expect((await write(other, true)).describe()).toMatchInlineSnapshot(
+    `"0 nodes created, 1 replaced, 1 there already"`,
+  );
   expect(await client.get('/differs/a')).toMatchObject({ isNull: true, stat: { version: 9 } });
 });
 
@@ -92,7 +102,7 @@ test('what is missing above is made, for a part of a tree and for lines that wer
   const picked = ['/deep/er/a', '/deep/er/b', '/deep/x/y/z', '/deep/er/c'].map((path) =>
     node(path),
   );
-  expect(await write(picked)).toBe('4 nodes created');
+  expect(countsOf(await write(picked))).toEqual({ created: 4 });
   expect((await client.get('/deep/x/y'))?.data).toHaveLength(0);
 });
 
@@ -105,13 +115,13 @@ async function* fromZooKeeper(top: string, tally: Tally): AsyncGenerator<MovedNo
   }
 }
 
-async function copy(from: string, to: string): Promise<string> {
+async function copy(from: string, to: string): Promise<Tally> {
   const tally = new Tally();
   const writer = new TreeWriter(client, { tally, overwrite: false });
   for await (const each of fromZooKeeper(from, tally))
     await writer.add({ ...each, path: to + each.path.slice(from.length) });
   await writer.end();
-  return tally.describe();
+  return tally;
 }
 
 test('a live ZooKeeper is read with lists and counts, but for what belongs to sessions', async () => {
@@ -119,7 +129,9 @@ test('a live ZooKeeper is read with lists and counts, but for what belongs to se
   await client.create('/zk/nobody', 'x', { acl: [{ ...READERS[1]!, permissions: 31 }] });
   await using session = await client.session();
   await session.create('/zk/held', '', { kind: 'ephemeral' });
-  expect(await copy('/zk', '/moved')).toBe('23 nodes created, 1 ephemeral, not copied, 1 left out');
+  expect((await copy('/zk', '/moved')).describe()).toMatchInlineSnapshot(
+    `"23 nodes created, 1 ephemeral, not copied, 1 left out"`,
+  );
   const { path } = await client.create('/moved/queue/job-', '', { sequential: true });
   expect(path).toBe('/moved/queue/job-0000001000');
   expect((await client.acl('/moved/secret'))?.acl).toEqual(READERS);
@@ -131,8 +143,10 @@ test('a ZooKeeper that goes away is named, and nobody that is not one is waited 
   const reading = new ZooKeeperTree(connection, new Tally()).read('/');
   await reading.next();
   await other.close();
-  await expect(reading.next()).rejects.toThrow(`ZooKeeper at ${other.zookeeper}: `);
+  await expect(reading.next()).rejects.toThrow(other.zookeeper);
   await expect(Connection.open([other.zookeeper], NOBODY)).rejects.toThrow('ECONNREFUSED');
-  await expect(Connection.open(cluster.endpoints, NOBODY)).rejects.toThrow('ZooKeeper at');
-  await expect(copy('/no/such', '/x')).rejects.toThrow('ZooKeeper has no node /no/such');
+  await expect(Connection.open(cluster.endpoints, NOBODY)).rejects.toThrow(cluster.endpoints[0]);
+  await expect(copy('/no/such', '/x')).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[Exit: ZooKeeper has no node /no/such]`,
+  );
 });

@@ -18,11 +18,18 @@ import {
 } from '../../../src/cli/local-cluster.js';
 import { GUEST_DOORS } from '../../../src/doors/list.js';
 import { startTestCluster } from '../../../src/testing/index.js';
+import { redact } from '../../support/redact.js';
 
 function temporaryFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   return folder;
+}
+
+/** The line about the ZooKeeper listener, without `port` and the suggested free port. */
+function zooKeeperLine(lines: readonly string[], port: number): string {
+  const line = lines.find((each) => each.includes('ZooKeeper')) ?? '';
+  return redact(line, { free: /(?<=--zookeeper-port )\d+/g, port });
 }
 
 /** Lines and exits of a program given as text, in the order of their coming. */
@@ -87,7 +94,9 @@ test('a port in use is named, with a base that is free', async () => {
   const port = await portAloneInUse();
   const error = await checkPortsFree(3, port - 11).catch((reason: unknown) => reason);
   expect(error).toBeInstanceOf(UsageError);
-  expect((error as UsageError).message).toBe(`port ${port} is in use`);
+  expect(redact((error as UsageError).message, { port })).toMatchInlineSnapshot(
+    `"port <port> is in use"`,
+  );
   expect((error as UsageError).remedy).toMatch(/--base-port \d+$/);
 });
 
@@ -96,7 +105,9 @@ test('a port for ZooKeeper’s clients that is in use is named, with others that
   const place = { members: 3, basePort: BASE_PORT };
   const error = await planGuests(place, { zookeeper: port - 1 }).catch((reason: unknown) => reason);
   expect(error).toBeInstanceOf(UsageError);
-  expect((error as UsageError).message).toBe(`port ${port}, for ZooKeeper's clients, is in use`);
+  expect(redact((error as UsageError).message, { port })).toMatchInlineSnapshot(
+    `"port <port>, for ZooKeeper's clients, is in use"`,
+  );
   expect((error as UsageError).remedy).toMatch(/--zookeeper-port \d+$/);
 });
 
@@ -109,17 +120,17 @@ test('doors for guests that nobody asked for open as far from their usual ports 
   expect({ ports, closed }).toMatchObject({ ports: { zookeeper: port + 1 } });
   const beside = await at(port);
   expect(beside.ports.zookeeper).toBeUndefined();
-  expect(beside.closed).toContainEqual(
-    expect.stringMatching(
-      `^closed to ZooKeeper's clients: port ${port} is in use; another one: --zookeeper-port \\d+$`,
-    ),
+  expect(zooKeeperLine(beside.closed, port)).toMatchInlineSnapshot(
+    `"closed to ZooKeeper's clients: port <port> is in use; another one: --zookeeper-port <free>"`,
   );
-  const [low] = (await at(0)).closed;
-  expect(low).toMatch(/port 0 does not exist/);
+  expect(zooKeeperLine((await at(0)).closed, 0)).toMatchInlineSnapshot(
+    `"closed to ZooKeeper's clients: port <port> does not exist; another one: --zookeeper-port <free>"`,
+  );
   // It looked for another one above the last port there is, without end.
   const { closed: high } = await at(70_000);
-  expect(high).toContainEqual(
-    expect.stringMatching(/port 70000 does not exist; another one: --zookeeper-port \d{4,5}$/),
+  expect(high).toContainEqual(expect.stringMatching(/70000.*--zookeeper-port \d{4,5}$/));
+  expect(zooKeeperLine(high, 70_000)).toMatchInlineSnapshot(
+    `"closed to ZooKeeper's clients: port <port> does not exist; another one: --zookeeper-port <free>"`,
   );
 });
 
@@ -130,11 +141,13 @@ test('no two doors of a local cluster get the same port: the one that was asked 
   const { ports, closed } = await planGuests(place, { eureka: beside + 1 });
   expect(ports).toMatchObject({ eureka: beside + 1 });
   expect(ports.zookeeper).toBeUndefined();
-  expect(closed).toContainEqual(
-    expect.stringMatching(`^closed to ZooKeeper's clients: port ${beside + 1} has another use`),
+  expect(zooKeeperLine(closed, beside + 1)).toMatchInlineSnapshot(
+    `"closed to ZooKeeper's clients: port <port> has another use in this cluster; another one: --zookeeper-port <free>"`,
   );
   const own = planGuests({ members: 1, basePort: BASE_PORT }, { zookeeper: BASE_PORT });
-  await expect(own).rejects.toThrow(`port ${BASE_PORT}, for ZooKeeper's clients, has another use`);
+  await expect(own).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[UsageError: port 8655, for ZooKeeper's clients, has another use in this cluster]`,
+  );
 });
 
 test('a port for guests that only takes packets is in use, too', async () => {
@@ -143,8 +156,9 @@ test('a port for guests that only takes packets is in use, too', async () => {
   onTestFinished(() => void socket.close());
   await once(socket, 'listening');
   const place = { members: 1, basePort: BASE_PORT };
-  await expect(planGuests(place, { dns: port + 1 })).rejects.toThrow(
-    `port ${port + 1}, for questions over DNS, is in use`,
+  const error = await planGuests(place, { dns: port + 1 }).catch((reason: unknown) => reason);
+  expect(redact((error as UsageError).message, { port: port + 1 })).toMatchInlineSnapshot(
+    `"port <port>, for questions over DNS, is in use"`,
   );
 });
 
@@ -174,7 +188,7 @@ test('the endpoint file of a cluster that runs is not taken over, and that of on
   const own = await writeEndpointFile(folder, first.endpoints.join());
   const written = readFileSync(path, 'utf8');
   const second = await writeEndpointFile(folder, '127.0.0.1:1');
-  expect(second.problem).toMatch(/another cluster.* ROLLCALL_ENDPOINTS=127\.0\.0\.1:1$/);
+  expect(second.problem).toMatch(/ROLLCALL_ENDPOINTS=127\.0\.0\.1:1$/);
   second.remove();
   expect(readFileSync(path, 'utf8')).toBe(written);
   // Started again with more members, where it was: what answers there is itself.

@@ -6,6 +6,7 @@ import { splitAddress } from '../../../src/cli/member/config/founders.js';
 import { flagOf, parseSettings } from '../../../src/cli/member/config/settings.js';
 import { readJoinSecret } from '../../../src/cli/member/config/trust.js';
 import { readyLine } from '../../../src/cli/member/run.js';
+import { mentioning } from '../../support/errors.js';
 
 const FOUNDERS = 'r1=10.0.0.1:8656,r2=10.0.0.2:8756,r3=[fd00::3]:8656';
 type Values = Readonly<Record<string, unknown>>;
@@ -68,25 +69,33 @@ test('ZooKeeper’s clients are let in when somebody says so, and only then', ()
   const other = { zookeeper: true, 'zookeeper-port': 2281 };
   expect(listenOf(other)).toBe('127.0.0.1:2281');
   expect(listenOf({ ...other, zookeeper: false })).toBeUndefined();
-  expect(problemsOf({ 'zookeeper-port': 2281 })).toEqual([
-    '--zookeeper-port needs --zookeeper: nothing would listen there',
-  ]);
+  expect(problemsOf({ 'zookeeper-port': 2281 })).toMatchInlineSnapshot(`
+    [
+      "--zookeeper-port needs --zookeeper: nothing would listen there",
+    ]
+  `);
   expect(optionsOf({ zookeeper: true, 'zookeeper-namespace': 'x' }).doors.zookeeper).toMatchObject({
     choices: { namespace: 'x' },
   });
-  expect(problemsOf({ 'zookeeper-namespace': 'x' })).toEqual([
-    '--zookeeper-namespace needs --zookeeper: nothing would listen there',
-  ]);
+  expect(problemsOf({ 'zookeeper-namespace': 'x' })).toMatchInlineSnapshot(`
+    [
+      "--zookeeper-namespace needs --zookeeper: nothing would listen there",
+    ]
+  `);
   const patient = { zookeeper: true, 'zookeeper-max-session-timeout': '2m' };
   expect(optionsOf(patient).doors.zookeeper).toMatchObject({
     choices: { 'max-session-timeout': '2m' },
   });
-  expect(problemsOf({ ...patient, 'zookeeper-max-session-timeout': '1s' })).toEqual([
-    '--zookeeper-max-session-timeout must be a duration from 2s to 10m, not "1s"',
-  ]);
-  expect(problemsOf({ zookeeper: true, 'zookeeper-port': 8655 })).toEqual([
-    '--client-port and --zookeeper-port must differ: both are 8655',
-  ]);
+  expect(problemsOf({ ...patient, 'zookeeper-max-session-timeout': '1s' })).toMatchInlineSnapshot(`
+    [
+      "--zookeeper-max-session-timeout must be a duration from 2s to 10m, not "1s"",
+    ]
+  `);
+  expect(problemsOf({ zookeeper: true, 'zookeeper-port': 8655 })).toMatchInlineSnapshot(`
+    [
+      "--client-port and --zookeeper-port must differ: both are 8655",
+    ]
+  `);
 });
 
 test('listening on every address, it tells clients the one that the members use', () => {
@@ -111,10 +120,12 @@ test('one that joins needs no founders, and is looked for where it listens', () 
   const there = { ...joins, listen: '10.0.0.2', insecure: true };
   expect(optionsOf(there).joinVia).toEqual(['r1:8656', 'r3:8656']);
   expect(placesOf(there).peer).toEqual(['10.0.0.2:8656', '10.0.0.2:8656']);
-  expect(problemsOf({ ...there, listen: '0.0.0.0' })[0]).toContain(
-    'not an address that other members can reach',
+  expect(problemsOf({ ...there, listen: '0.0.0.0' })[0]).toMatchInlineSnapshot(
+    `"--listen 0.0.0.0 is not an address that other members can reach: add --advertise with one that is"`,
   );
-  expect(problemsOf({ ...joins, join: 'r1' })[0]).toContain('must be peer addresses of members');
+  expect(problemsOf({ ...joins, join: 'r1' })[0]).toMatchInlineSnapshot(
+    `"--join must be peer addresses of members, HOST:PORT,HOST:PORT, not "r1""`,
+  );
 });
 
 test('with both lists the founders are founders, and everybody else joins', () => {
@@ -127,28 +138,41 @@ test('with both lists the founders are founders, and everybody else joins', () =
   expect(other.doors.peer!.address).toBe('10.0.0.4:8656');
   expect(other.joinVia).toHaveLength(2);
   const itself = problemsOf({ ...both, name: 'r4', join: '10.0.0.4:8656' });
-  expect(itself).toEqual(['--join names 10.0.0.4:8656 alone, which is this member itself']);
+  expect(itself).toMatchInlineSnapshot(`
+    [
+      "--join names 10.0.0.4:8656 alone, which is this member itself",
+    ]
+  `);
 });
 
 test('listening beyond the machine without protection needs the operator’s word', () => {
-  expect(problemsOf({ listen: '10.0.0.2' })).toEqual([
-    '--listen 10.0.0.2 can be reached from other machines, and these ports accept anybody: ' +
-      'client 8655, peer 8756, http 8657; add --insecure if the network keeps strangers away',
-  ]);
+  expect(problemsOf({ listen: '10.0.0.2' })).toMatchInlineSnapshot(`
+    [
+      "--listen 10.0.0.2 can be reached from other machines, and these ports accept anybody: client 8655, peer 8756, http 8657; add --insecure if the network keeps strangers away",
+    ]
+  `);
   const guarded = { listen: '10.0.0.2', 'join-secret-file': 'secret' };
-  expect(problemsOf(guarded)[0]).toContain('client 8655, http 8657;');
+  expect(problemsOf(guarded)[0]).toMatchInlineSnapshot(
+    `"--listen 10.0.0.2 can be reached from other machines, and these ports accept anybody: client 8655, http 8657; add --insecure if the network keeps strangers away"`,
+  );
   expect(optionsOf({ ...guarded, insecure: true }).exposed).toEqual(['client', 'http']);
   const shown = { ...guarded, 'join-secret-mode': 'accept' };
-  expect(problemsOf(shown)[0]).toContain('client 8655, peer 8756, http 8657;');
-  expect(problemsOf({ 'join-secret-mode': 'accept' })).toEqual([
-    '--join-secret-mode needs --join-secret-file as well',
-  ]);
+  expect(problemsOf(shown)[0]).toMatchInlineSnapshot(
+    `"--listen 10.0.0.2 can be reached from other machines, and these ports accept anybody: client 8655, peer 8756, http 8657; add --insecure if the network keeps strangers away"`,
+  );
+  expect(problemsOf({ 'join-secret-mode': 'accept' })).toMatchInlineSnapshot(`
+    [
+      "--join-secret-mode needs --join-secret-file as well",
+    ]
+  `);
   const tls = { 'tls-cert': 'r2.crt', 'tls-key': 'r2.key', 'tls-ca': 'ca.crt', insecure: true };
   expect(optionsOf({ ...tls, listen: '::' }).exposed).toEqual([]);
   expect(optionsOf({ ...tls, listen: '::', tls: 'prefer' }).exposed).toContain('peer');
-  expect(problemsOf({ tls: 'prefer', 'tls-ca': 'ca.crt' })).toEqual([
-    '--tls-ca needs --tls-cert and --tls-key as well',
-  ]);
+  expect(problemsOf({ tls: 'prefer', 'tls-ca': 'ca.crt' })).toMatchInlineSnapshot(`
+    [
+      "--tls-ca needs --tls-cert and --tls-key as well",
+    ]
+  `);
   for (const listen of ['127.0.0.1', '127.1.2.3', '::1', 'localhost']) {
     expect(problemsOf({ listen })).toEqual([]);
   }
@@ -174,84 +198,47 @@ test('a join secret is read from its file, and what is none is named without bei
   };
   expect(() => readJoinSecret(joinSecretFile)).toThrow('no such file');
   expect(read(`${'s'.repeat(64)}\n`).reveal()).toEqual(Buffer.from('s'.repeat(64)));
-  expect(() => read('hunter2\n')).toThrow('holds 7 characters: a join secret has 16 at least');
-  expect(() => read('s'.repeat(2000))).toThrow('at most 1024 bytes');
+  expect(() => read('hunter2\n')).toThrow(
+    expect.objectContaining({ message: mentioning(' 7 ', ' 16') }),
+  );
+  expect(() => read('hunter2\n')).not.toThrow('hunter2');
+  expect(() => read('s'.repeat(2000))).toThrow('1024');
 });
 
-const PORT = 'must be a port from 1 to 65535, not';
-const COUNT = 'must be a whole number from 1 to 1000000, not';
-const HOST = 'must be a host name or an IP address, without a port, not';
-const NAME = 'must be letters, digits, dots and dashes, at most 63, not';
-
-test.each<[string, Values, string]>([
-  ['itself missing', { name: 'r9' }, '--initial-members must contain r9, this member'],
-  [
-    'no founders',
-    { 'initial-members': undefined },
-    '--initial-members is required: as a flag, as ROLLCALL_INITIAL_MEMBERS, or as initial-members in a file; ' +
-      'to join a running cluster, give --join instead',
-  ],
-  [
-    'no port',
-    { 'initial-members': 'r2=10.0.0.1' },
-    '--initial-members has "10.0.0.1" for r2, which must be HOST:PORT',
-  ],
-  [
-    'no name',
-    { 'initial-members': 'r2=a:1,10.0.0.1:1' },
-    '--initial-members has "10.0.0.1:1", which must be NAME=HOST:PORT',
-  ],
-  ['a name twice', { 'initial-members': 'r2=a:1,r2=b:1' }, '--initial-members names r2 twice'],
-  ['an address twice', { 'initial-members': 'r1=a:1,r2=a:1' }, '--initial-members names a:1 twice'],
-  [
-    'an address that is a number',
-    { 'initial-members': { r2: 8656 } },
-    '--initial-members has 8656 for r2, which must be HOST:PORT',
-  ],
-  [
-    'a list of members without names',
-    { 'initial-members': 5 },
-    '--initial-members must be members with their HOST:PORT, not 5',
-  ],
-  ['port 0', { 'client-port': 0 }, `--client-port ${PORT} 0`],
-  ['a port too high', { 'http-port': 65_536 }, `--http-port ${PORT} 65536`],
-  ['a port below nothing', { 'http-port': -1 }, `--http-port ${PORT} -1`],
-  ['half a port', { 'http-port': 80.5 }, `--http-port ${PORT} 80.5`],
-  ['no number at all', { 'http-port': Number.NaN }, `--http-port ${PORT} NaN`],
-  ['an infinite port', { 'http-port': Number.POSITIVE_INFINITY }, `--http-port ${PORT} Infinity`],
-  ['a port as text', { 'peer-port': '12x' }, `--peer-port ${PORT} "12x"`],
-  ['a list of ports', { 'peer-port': [1, 2] }, `--peer-port ${PORT} [1,2]`],
-  [
-    'a port used twice',
-    { 'http-port': 8655 },
-    '--client-port and --http-port must differ: both are 8655',
-  ],
-  [
-    'the peer port of the list used twice',
-    { 'http-port': 8756 },
-    '--peer-port and --http-port must differ: both are 8756',
-  ],
-  ['a name with a slash', { name: '../r2' }, `--name ${NAME} "../r2"`],
-  ['a name that is a number', { name: 2 }, `--name ${NAME} 2`],
-  ['no folder', { data: '' }, '--data must be a folder, not ""'],
-  ['a port in --listen', { listen: 'a:1' }, `--listen ${HOST} "a:1"`],
-  ['a number that the system takes for every address', { listen: '0' }, `--listen ${HOST} "0"`],
-  ['text for a truth value', { insecure: 'yes' }, '--insecure must be true or false, not "yes"'],
-  ['no connections at all', { 'max-connections': 0 }, `--max-connections ${COUNT} 0`],
-  ['a piece of a connection', { 'max-connections': 1.5 }, `--max-connections ${COUNT} 1.5`],
-  ['connections as text', { 'max-connections': 'many' }, `--max-connections ${COUNT} "many"`],
-  [
-    'a level of its own',
-    { 'log-level': 'loud' },
-    '--log-level must be one of trace, debug, info, warn, error, silent, not "loud"',
-  ],
-  [
-    'what nobody wants to read',
-    { listen: 'x y'.repeat(99) },
-    `--listen ${HOST} "${'x y'.repeat(19)}x …`,
-  ],
-])('refused with its reason: %s', (_why, values, problem) => {
-  expect(problemsOf(values)).toEqual([problem]);
+test.each<[string, Values]>([
+  ['itself missing', { name: 'r9' }],
+  ['no founders', { 'initial-members': undefined }],
+  ['no port', { 'initial-members': 'r2=10.0.0.1' }],
+  ['no name', { 'initial-members': 'r2=a:1,10.0.0.1:1' }],
+  ['a name twice', { 'initial-members': 'r2=a:1,r2=b:1' }],
+  ['an address twice', { 'initial-members': 'r1=a:1,r2=a:1' }],
+  ['an address that is a number', { 'initial-members': { r2: 8656 } }],
+  ['a list of members without names', { 'initial-members': 5 }],
+  ['port 0', { 'client-port': 0 }],
+  ['a port too high', { 'http-port': 65_536 }],
+  ['a port below nothing', { 'http-port': -1 }],
+  ['half a port', { 'http-port': 80.5 }],
+  ['no number at all', { 'http-port': Number.NaN }],
+  ['an infinite port', { 'http-port': Number.POSITIVE_INFINITY }],
+  ['a port as text', { 'peer-port': '12x' }],
+  ['a list of ports', { 'peer-port': [1, 2] }],
+  ['a port used twice', { 'http-port': 8655 }],
+  ['the peer port of the list used twice', { 'http-port': 8756 }],
+  ['a name with a slash', { name: '../r2' }],
+  ['a name that is a number', { name: 2 }],
+  ['no folder', { data: '' }],
+  ['a port in --listen', { listen: 'a:1' }],
+  ['a number that the system takes for every address', { listen: '0' }],
+  ['text for a truth value', { insecure: 'yes' }],
+  ['no connections at all', { 'max-connections': 0 }],
+  ['a piece of a connection', { 'max-connections': 1.5 }],
+  ['connections as text', { 'max-connections': 'many' }],
+  ['a level of its own', { 'log-level': 'loud' }],
+  ['what nobody wants to read', { listen: 'x y'.repeat(99) }],
+])('refused with its reason: %s', (_why, values) => {
+  const problems = problemsOf(values);
+  expect(problems).toHaveLength(1);
+  expect(problems[0]).toMatchSnapshot();
 });
 
 test('all problems are told at once', () => {

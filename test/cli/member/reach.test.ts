@@ -23,20 +23,19 @@ test.each([
   ['r2.example', '10.0.0.2:8656', undefined],
   ['127.0.0.1', '10.0.0.2:8656', undefined],
 ])('at --listen %s, with r2=%s among the founders: %s', (listen, own, problem) => {
-  expectProblem({ listen, 'initial-members': `r1=10.0.0.1:8656,r2=${own}` }, problem);
+  expectProblem({ listen, 'initial-members': `r1=10.0.0.1:8656,r2=${own}` }, problem !== undefined);
 });
 
 test.each(['10.0.0.2', '0.0.0.0'])('another --peer-port than the others know, at %s', (listen) => {
   const founders = { listen, 'initial-members': 'r1=10.0.0.1:8656,r2=10.0.0.2:8756' };
-  expectProblem({ ...founders, 'peer-port': 8756 }, undefined);
-  const problem = 'sends the others to r2 at port 8756, and it listens at port 8656';
-  expectProblem({ ...founders, 'peer-port': 8656 }, problem);
+  expectProblem({ ...founders, 'peer-port': 8756 }, false);
+  expectProblem({ ...founders, 'peer-port': 8656 }, true);
 });
 
-function expectProblem(given: Readonly<Record<string, unknown>>, problem?: string): void {
+function expectProblem(given: Readonly<Record<string, unknown>>, isRejected: boolean): void {
   const found = problemOf(given);
-  if (problem === undefined) expect(found).toBeUndefined();
-  else expect(found).toContain(problem);
+  if (isRejected) expect(found).toMatchSnapshot();
+  else expect(found).toBeUndefined();
 }
 
 const NAT = { listen: '10.0.0.2', advertise: '203.0.113.2' };
@@ -55,6 +54,6 @@ test.each([
   [{ listen: '0.0.0.0', join: '10.0.0.1:8656' }, 'add --advertise with one that is'],
   [{ advertise: '0.0.0.0', join: '10.0.0.1:8656' }, '--advertise must be an address at which'],
   [{ advertise: '127.0.0.1', join: '10.0.0.1:8656' }, 'the others are told 127.0.0.1:8656'],
-])('%j: %s', (values, problem) => {
-  expect(problemOf(values)).toContain(problem);
+])('%j: %s', (values, _summary) => {
+  expect(problemOf(values)).toMatchSnapshot();
 });

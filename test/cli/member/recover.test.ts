@@ -20,19 +20,16 @@ function told(holdings: Holding[], isDryRun = true, answering: object[] = []): s
 
 test('what only lost or damaged disks held may be missing; what a majority held is not', () => {
   const one = told([held('r1')]);
-  expect(one).toContain('changes after 12:04:09 that r2 and r3 acknowledged without r1');
-  expect(one).toContain('the last 2 entries may never have been acknowledged: they are kept');
+  expect(one).toMatchSnapshot();
   const single = told([held('r1', { commitIndex: 29 })]);
-  expect(single).toContain('the last entry may never have been acknowledged: it is kept');
-  expect(one).toContain('nothing is changed yet: with --accept-data-loss');
-  expect(told([held('r1'), held('r2')])).toContain('nothing that was acknowledged is missing');
+  expect(single).toMatchSnapshot();
+  expect(one).toContain('--accept-data-loss');
+  expect(told([held('r1'), held('r2')])).toMatchSnapshot();
   const damaged = told([held('r1'), held('r2', { damage: 'log segment 1: torn' })]);
-  expect(damaged).toContain('that r2 and r3 acknowledged');
-  expect(told([held('r1')], true, [voters[2]!])).toContain('r3 answers at r3:8656: stop it');
+  expect(damaged).toMatchSnapshot();
+  expect(told([held('r1')], true, [voters[2]!])).toMatchSnapshot();
 });
 
 test('once it is done, the next commands are named', () => {
-  expect(told([held('r1')], false)).toContain(
-    'start r1 as before, with --data /new; then the others, each on an empty folder, with --join r1:8656',
-  );
+  expect(told([held('r1')], false)).toMatchSnapshot();
 });

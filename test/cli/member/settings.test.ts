@@ -10,6 +10,8 @@ import { parseSettingsFile, readSettingsFile } from '../../../src/cli/member/con
 import { readSettings, type ServeFlags } from '../../../src/cli/member/config/sources.js';
 import { dataDirProblem } from '../../../src/cli/member/start-failure.js';
 import { CONFIG_BYTES_MAX } from '../../../src/types/limits.js';
+import { mentioning } from '../../support/errors.js';
+import { redact } from '../../support/redact.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'rollcall-config-'));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -80,112 +82,98 @@ test('a problem is told in the words of where its value came from', async () => 
     const { parsed } = await readSettings({ name: 'r1', data: 'd', ...flags }, variables);
     return parsed.ok ? [] : parsed.problems;
   };
-  expect(await problems({ initialMembers: founders, peerPort: '-1' }, {})).toEqual([
-    '--peer-port must be a port from 1 to 65535, not "-1"',
-  ]);
-  expect(await problems({}, { ROLLCALL_INITIAL_MEMBERS: 'r2=a:1' })).toEqual([
-    'ROLLCALL_INITIAL_MEMBERS must contain r1, this member',
-  ]);
-  expect(await problems({ initialMembers: founders }, { ROLLCALL_INSECURE: 'yes' })).toEqual([
-    'ROLLCALL_INSECURE must be true or false, not "yes"',
-  ]);
+  expect(await problems({ initialMembers: founders, peerPort: '-1' }, {})).toMatchInlineSnapshot(`
+    [
+      "--peer-port must be a port from 1 to 65535, not "-1"",
+    ]
+  `);
+  expect(await problems({}, { ROLLCALL_INITIAL_MEMBERS: 'r2=a:1' })).toMatchInlineSnapshot(`
+    [
+      "ROLLCALL_INITIAL_MEMBERS must contain r1, this member",
+    ]
+  `);
+  expect(
+    await problems({ initialMembers: founders }, { ROLLCALL_INSECURE: 'yes' }),
+  ).toMatchInlineSnapshot(`
+    [
+      "ROLLCALL_INSECURE must be true or false, not "yes"",
+    ]
+  `);
   const path = file('http-port: 9\n');
-  expect(await problems({ initialMembers: founders, config: path, clientPort: '9' }, {})).toEqual([
-    `--client-port and ${path}:1: http-port must differ: both are 9`,
-  ]);
-  expect(await problems({ initialMembers: founders }, { ROLLCALL_CLIENT_PROT: '9' })).toEqual([
-    'ROLLCALL_CLIENT_PROT is not a setting; did you mean ROLLCALL_CLIENT_PORT?',
-  ]);
+  const clash = await problems({ initialMembers: founders, config: path, clientPort: '9' }, {});
+  expect(clash).toEqual([mentioning('--client-port', `${path}:1: http-port`, ' 9')]);
+  expect(
+    await problems({ initialMembers: founders }, { ROLLCALL_CLIENT_PROT: '9' }),
+  ).toMatchInlineSnapshot(`
+    [
+      "ROLLCALL_CLIENT_PROT is not a setting; did you mean ROLLCALL_CLIENT_PORT?",
+    ]
+  `);
   // What a container host sets for a service of this name is its own business.
   const others = { ROLLCALL_SERVICE_HOST: '10.0.0.1', ROLLCALL_PORT_8655_TCP: 'tcp://10.0.0.1' };
   expect(await problems({ initialMembers: founders }, others)).toEqual([]);
 });
 
 /** What stands in the file, and what is said of it behind its name. */
-test.each<[string, string | Uint8Array, string]>([
-  ['an unknown key', 'nmae: r1\n', ':1: nmae is not a setting; did you mean name?'],
-  ['a key of another tool', 'replicas: 3\n', ':1: replicas is not a setting'],
-  ['a key twice', 'name: a\nname: b\n', ':2: Map keys must be unique'],
-  ['a key that is a map', '? {a: b}\n: c\n', ':1: {"a":"b"} is not a setting'],
-  ['the prototype', '__proto__: {name: r1}\n', ':1: __proto__ is not a setting'],
-  ['a list', '- name\n', ':1: must be settings, a line each, as "name: r1"'],
-  ['a text', 'name r1\n', ':1: must be settings, a line each, as "name: r1"'],
-  ['a tab', 'initial-members:\n\tr1: a:1\n', ':2: Tabs are not allowed as indentation'],
-  ['a byte order mark', '\uFEFFname: r1\n', ':1: begins with a byte order mark: save it without'],
-  ['an alias', 'name: &a r1\nlisten: *a\n', ':2: aliases are not allowed'],
-  ['an anchor', 'name: &a r1\n', ':1: anchors are not allowed'],
-  ['a merge', 'name: r1\n<<: {listen: b}\n', ':2: << is not a setting'],
-  ['a tag', 'name: !!binary aGk=\n', ':1: tags are not allowed'],
-  ['a tag of nobody', 'name: !env HOME\n', ':1: Unresolved tag: !env'],
-  ['two documents', 'name: a\n---\nname: b\n', ':2: Source contains multiple documents'],
-  ['a bracket too few', 'initial-members: {r1: a:1\n', ':2: Flow map'],
-  ['brackets without end', '['.repeat(CONFIG_BYTES_MAX), ':1: Flow sequence'],
-  [
-    'endless nesting',
-    `name: ${'['.repeat(30_000)}${']'.repeat(30_000)}`,
-    ':1: is nested too deeply',
-  ],
-  [
-    'a bomb',
-    `a: &a [x,x]\nb: &b [*a,*a]\nc: &c [*b,*b]\n${'d: [*c,*c,*c]\n'.repeat(9)}`,
-    'aliases are not allowed',
-  ],
-  ['a huge file', '# '.repeat(CONFIG_BYTES_MAX), `: has more than ${CONFIG_BYTES_MAX} bytes`],
-  ['UTF-16', Buffer.from('\uFEFFname: r1\n', 'utf16le'), ': is not UTF-8 text'],
-  ['no text', Uint8Array.of(0xc3, 0x28), ': is not UTF-8 text'],
-])('a file with %s is refused', async (_what, content, problem) => {
+test.each<[string, string | Uint8Array]>([
+  ['an unknown key', 'nmae: r1\n'],
+  ['a key of another tool', 'replicas: 3\n'],
+  ['a key twice', 'name: a\nname: b\n'],
+  ['a key that is a map', '? {a: b}\n: c\n'],
+  ['the prototype', '__proto__: {name: r1}\n'],
+  ['a list', '- name\n'],
+  ['a text', 'name r1\n'],
+  ['a tab', 'initial-members:\n\tr1: a:1\n'],
+  ['a byte order mark', '\uFEFFname: r1\n'],
+  ['an alias', 'name: &a r1\nlisten: *a\n'],
+  ['an anchor', 'name: &a r1\n'],
+  ['a merge', 'name: r1\n<<: {listen: b}\n'],
+  ['a tag', 'name: !!binary aGk=\n'],
+  ['a tag of nobody', 'name: !env HOME\n'],
+  ['two documents', 'name: a\n---\nname: b\n'],
+  ['a bracket too few', 'initial-members: {r1: a:1\n'],
+  ['brackets without end', '['.repeat(CONFIG_BYTES_MAX)],
+  ['endless nesting', `name: ${'['.repeat(30_000)}${']'.repeat(30_000)}`],
+  ['a bomb', `a: &a [x,x]\nb: &b [*a,*a]\nc: &c [*b,*b]\n${'d: [*c,*c,*c]\n'.repeat(9)}`],
+  ['a huge file', '# '.repeat(CONFIG_BYTES_MAX)],
+  ['UTF-16', Buffer.from('\uFEFFname: r1\n', 'utf16le')],
+  ['no text', Uint8Array.of(0xc3, 0x28)],
+])('a file with %s is refused', async (_what, content) => {
   const path = file(content);
   const { problems } = readSettingsFile(path);
-  expect(problems.join('\n')).toContain(problem.startsWith(':') ? `${path}${problem}` : problem);
+  expect([...new Set(problems)].map((problem) => redact(problem, { path }))).toMatchSnapshot();
   const { parsed } = await readSettings({ config: path }, {});
   expect(parsed.ok).toBe(false);
 });
 
-test.each<[string, string, string]>([
-  ['a negative port', 'client-port: -1', 'client-port must be a port from 1 to 65535, not -1'],
-  ['no number', 'client-port: .nan', 'client-port must be a port from 1 to 65535, not NaN'],
-  ['a quoted port', 'client-port: "9"', 'client-port must be a port from 1 to 65535, not "9"'],
-  ['nothing', 'client-port:', 'client-port must be a port from 1 to 65535, not null'],
-  ['a map', 'listen: {a: b}', 'listen must be a host name or an IP address'],
-  [
-    'a name that no certificate may hold',
-    'cluster: My Cluster',
-    'cluster must be small letters, digits and dashes, at most 63, not "My Cluster"',
-  ],
-  ['a word for a truth value', 'insecure: yes', 'insecure must be true or false, not "yes"'],
-  ['an octal name', 'name: 0o17', 'name must be letters, digits, dots and dashes'],
-  [
-    'a sequence',
-    'initial-members: [r1]',
-    'initial-members must be members with their HOST:PORT, not ["r1"]',
-  ],
-  [
-    'a number as address',
-    'initial-members: {r1: 5}',
-    'initial-members has 5 for r1, which must be HOST:PORT',
-  ],
-  [
-    'an address twice',
-    'initial-members: {r1: "a:1", r2: "a:1"}',
-    'initial-members names a:1 twice',
-  ],
-])(
-  'a value that is %s is refused with its line and what stood there',
-  async (_what, line, problem) => {
-    const path = file(`# a comment\n${line}\n`);
-    const flags = { name: 'r1', data: 'd', initialMembers: 'r1=a:1' };
-    const name = line.split(':')[0]!;
-    const key = name.replace(/-./g, (pair) => pair[1]!.toUpperCase());
-    const { parsed } = await readSettings({ ...flags, [key]: undefined, config: path }, {});
-    expect(parsed.ok ? [] : parsed.problems).toEqual([
-      expect.stringContaining(`${path}:2: ${problem}`),
-    ]);
-  },
-);
+test.each<[string, string]>([
+  ['a negative port', 'client-port: -1'],
+  ['no number', 'client-port: .nan'],
+  ['a quoted port', 'client-port: "9"'],
+  ['nothing', 'client-port:'],
+  ['a map', 'listen: {a: b}'],
+  ['a name that no certificate may hold', 'cluster: My Cluster'],
+  ['a word for a truth value', 'insecure: yes'],
+  ['an octal name', 'name: 0o17'],
+  ['a sequence', 'initial-members: [r1]'],
+  ['a number as address', 'initial-members: {r1: 5}'],
+  ['an address twice', 'initial-members: {r1: "a:1", r2: "a:1"}'],
+])('a value that is %s is refused with its line and what stood there', async (_what, line) => {
+  const path = file(`# a comment\n${line}\n`);
+  const flags = { name: 'r1', data: 'd', initialMembers: 'r1=a:1' };
+  const name = line.split(':')[0]!;
+  const key = name.replace(/-./g, (pair) => pair[1]!.toUpperCase());
+  const { parsed } = await readSettings({ ...flags, [key]: undefined, config: path }, {});
+  const problems = parsed.ok ? [] : parsed.problems;
+  expect(problems).toEqual([mentioning(`${path}:2: ${name}`)]);
+  expect(redact(problems[0]!, { path })).toMatchSnapshot();
+});
 
 test('a file that is not there, or is a folder, is refused', () => {
   expect(readSettingsFile(join(folder, 'none')).problems[0]).toContain('ENOENT');
-  expect(readSettingsFile(folder).problems[0]).toContain('is not a file');
+  expect(redact(readSettingsFile(folder).problems[0]!)).toMatchInlineSnapshot(
+    `"<tmp>: is not a file"`,
+  );
 });
 
 test('an empty file, and one of comments, give nothing', () => {
@@ -202,6 +190,6 @@ test('problems of the file and missing settings are told together', async () => 
 test('a folder for data may be new, but not below a file', () => {
   expect(dataDirProblem(join(folder, 'new', 'newer'))).toBeUndefined();
   const path = file('');
-  expect(dataDirProblem(path)).toBe(`${path} is not a folder`);
-  expect(dataDirProblem(join(path, 'below'))).toBe(`${path} is not a folder`);
+  expect(redact(dataDirProblem(path)!, { path })).toMatchInlineSnapshot(`"<path> is not a folder"`);
+  expect(dataDirProblem(join(path, 'below'))).toBe(dataDirProblem(path));
 });

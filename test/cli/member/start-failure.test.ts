@@ -1,8 +1,10 @@
 /** Goal: a member that cannot listen names the address and the flag, however the failure was wrapped on its way. */
 import { expect, test } from 'vitest';
+import type { Exit } from '../../../src/cli/errors.js';
 import { startFailure } from '../../../src/cli/member/start-failure.js';
 import { DOORS } from '../../../src/doors/list.js';
 import { RollcallError } from '../../../src/types/errors.js';
+import { mentioning } from '../../support/errors.js';
 
 const doors = Object.fromEntries(
   DOORS.map((door, i) => [door.name, { ...door, listen: `h:${i + 1}`, address: 'elsewhere:1' }]),
@@ -28,19 +30,17 @@ test('settings that are wrong send nobody to the help of the command', () => {
 });
 
 test.each([
-  ['EADDRINUSE', 'h:2 is in use', 'choose another port with --peer-port'],
-  ['EACCES', 'this user may not listen on h:2', 'above 1023 with --peer-port'],
-  [
-    'EADDRNOTAVAIL',
-    expect.stringMatching(/^cannot listen on h:2: (listen|bind) EADDRNOTAVAIL$/),
-    'with --listen',
-  ],
-])('%s', (code, message, remedy) => {
+  ['EADDRINUSE', '--peer-port'],
+  ['EACCES', '--peer-port'],
+  ['EADDRNOTAVAIL', '--listen'],
+])('%s', (code, flag) => {
   const cause = new Error(`listen ${code}: as the system says it`);
   const wrapped = new RollcallError('UNAVAILABLE', 'peer address h:2: taken', { cause });
   const others = ['listen', 'bind'].map((act) => new Error(`${act} ${code} h:2`));
   for (const error of [wrapped, ...others]) {
     const told = startFailure(error, PLACES);
-    expect(told).toMatchObject({ code: 1, message, remedy: expect.stringContaining(remedy) });
+    expect(told).toMatchObject({ code: 1, message: mentioning('h:2'), remedy: mentioning(flag) });
+    const { message, remedy } = told as Exit;
+    expect({ message, remedy }).toMatchSnapshot();
   }
 });

@@ -32,5 +32,7 @@ test('an answer that does not end is given up', async () => {
   });
   const source = new ConsulSource(`127.0.0.1:${port}`, '');
   const lists = source.follow(new AbortController().signal);
-  await expect(lists.next()).rejects.toThrow('its answer does not end');
+  await expect(lists.next()).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[Error: its answer does not end]`,
+  );
 });

@@ -2,6 +2,7 @@
 import type { ServerResponse } from 'node:http';
 import { expect, test } from 'vitest';
 import { KubernetesSource, type Slice, Slices } from '../../../src/cli/mirror/kubernetes-source.js';
+import { mentioning } from '../../support/errors.js';
 import { httpServer } from '../check/servers.js';
 
 const SERVICE = 'kubernetes.io/service-name';
@@ -117,7 +118,7 @@ test('a Service without ports is named, once', () => {
   const [one, other] = ['web-x', 'web-y'].map((name) =>
     slice(name, [pod(name, '10.0.0.1')], { ports: null }),
   );
-  const unusable = ['web: its Service names no TCP port'];
+  const unusable = [mentioning('web', 'TCP')];
   expect(read(one!, other!)).toEqual({ instances: [], unusable });
   expect(read(slice('web-x', null, { ports: null })).unusable).toEqual([]);
 });
@@ -210,7 +211,8 @@ test('a list without items is an empty one, and a line of a watch that never end
     if (isWatch) writeForever(response);
     else response.end(JSON.stringify(empty));
   });
-  expect(found).toEqual({ sizes: [0], why: 'its watch sends a line that does not end' });
+  expect(found.sizes).toEqual([0]);
+  expect(found.why).toMatchInlineSnapshot(`"its watch sends a line that does not end"`);
 });
 
 test.each<[string, (response: ServerResponse) => void]>([
@@ -221,5 +223,6 @@ test.each<[string, (response: ServerResponse) => void]>([
   ],
 ])('a list that never ends is given up: %s', async (_, write) => {
   const found = await followed((_isWatch, response) => write(response));
-  expect(found).toEqual({ sizes: [], why: 'its list of endpointslices does not end' });
+  expect(found.sizes).toEqual([]);
+  expect(found.why).toMatchSnapshot();
 });

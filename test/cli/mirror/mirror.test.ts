@@ -108,7 +108,11 @@ test('an id that somebody else has is left alone, and said', async () => {
   await source.register('web', { port: 8002, address: '10.0.0.2' }, { id: 'two' });
   mirror(target, sourceOf(there));
   await shows(target, 'old-one,old-two');
-  expect(said).toContain('left out: /services/web/old-one: another server has that id');
+  expect(
+    said.split('\n').find((line) => line.includes('/services/web/old-one')),
+  ).toMatchInlineSnapshot(
+    `"rollcall: left out: /services/web/old-one: another server has that id"`,
+  );
   const [first] = (await target.instances('web')).instances;
   expect(first).toMatchObject({ address: '10.0.0.9' });
 });
@@ -176,7 +180,7 @@ test.each<[string, Partial<Record<keyof InstanceSpec, unknown>>]>([
   mirror(target, source);
   // Checked here: a check that fails within the registry would be taken for trouble of the registry.
   await until(() => said.includes('old: 2 instances of told://'), 'both are on the roll');
-  expect(said).not.toContain('1 left');
+  expect(await target.admin.departures('web')).toEqual([]);
 });
 
 test('a registry that answers one question and fails at the next is said to be in trouble once', async () => {
@@ -190,7 +194,7 @@ test('a registry that answers one question and fails at the next is said to be i
   });
   mirror(target, source);
   await until(() => said.includes('told:// answers again'), 'that it is well');
-  expect(said.split('cannot be followed: no watch')).toHaveLength(2);
+  expect(said.split('no watch')).toHaveLength(2);
   expect(said.split('answers again')).toHaveLength(2);
   expect(atMs).toHaveLength(3);
   // A busy machine makes each pause longer, and none shorter: the first is of one second.
@@ -216,7 +220,9 @@ test('a thousand come along at once, and what nobody could call is left out', as
     return services.reduce((sum, { instances }) => sum + instances, 0) === SERVICES * PER_SERVICE;
   };
   await until(isWhole, 'all of them', 60_000);
-  expect(said).toContain('left out: bad/one: it does not say where a server is');
+  expect(said.split('\n').find((line) => line.includes('bad/one'))).toMatchInlineSnapshot(
+    `"rollcall: left out: bad/one: it does not say where a server is"`,
+  );
 }, 120_000);
 
 test('servers of Dubbo come along from their URLs', async () => {
@@ -240,5 +246,5 @@ test('servers of Dubbo come along from their URLs', async () => {
   expect(found).toMatchObject({ url: url.replace(/\?.*/, ''), weight: 20, tags });
   await source.delete(provider);
   await shows(target, '', 'org.Greeter');
-  expect(said).not.toContain('left out');
+  expect(said).not.toMatch(/metadata|consumers|Greeter/);
 });

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { Copier, planFor } from '../../../src/cli/mirror/plan.js';
 import { instancePath } from '../../../src/codec/instance.js';
 import type { Instance, InstanceSpec } from '../../../src/types/instance.js';
+import { mentioning } from '../../support/errors.js';
 import { instance, spec } from '../../support/instance.js';
 
 const copies = (tag: string, ...instances: readonly InstanceSpec[]) =>
@@ -69,8 +70,5 @@ test('copies are no source, and what nobody could call is named', () => {
     spec({ id: 'd', registeredAt: 1, weight: 1 }),
   );
   expect([...found.specs.values()]).toMatchObject([{ id: 'm-d', weight: 2 }]);
-  expect(found.unusable).toEqual([
-    'web/b: port 0 outside 1..65535',
-    expect.stringMatching(/^web\/c: address "0.0.0.0"/),
-  ]);
+  expect(found.unusable).toEqual([mentioning('web/b', 'port 0'), mentioning('web/c', '0.0.0.0')]);
 });

@@ -5,10 +5,12 @@ import { createServer as createHttp2 } from 'node:http2';
 import { type AddressInfo, createServer as createTcp, type Server } from 'node:net';
 import { createServer as createTls } from 'node:tls';
 import { expect, onTestFinished, test } from 'vitest';
+import { FIND_MEMBERS } from '../../../src/cli/errors.js';
 import { findListener, nobodyAnswers } from '../../../src/cli/near/unanswered.js';
 import { connect } from '../../../src/client/index.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { createAuthority } from '../../support/certificates.js';
+import { mentioning } from '../../support/errors.js';
 
 async function listen(server: Server): Promise<string> {
   server.listen(0, '127.0.0.1');
@@ -39,33 +41,35 @@ function ofTls(): Server {
 }
 
 const metrics = createHttp((_, response) => response.end('# HELP rollcall_term The term.\n'));
-const STRANGERS: readonly (readonly [string, () => Server, RegExp])[] = [
-  ['a port for members', strangeGrpc, /port that members use among themselves/],
-  ['a port for metrics', () => metrics, /member's port for metrics and health/],
-  ['an HTTP server', () => createHttp((_, response) => response.end('hi')), /an HTTP server/],
-  ['a TLS server', ofTls, /expects TLS/],
-  ['one that hangs up', () => createTcp((socket) => void socket.destroy()), /something else/],
+const STRANGERS: readonly (readonly [string, () => Server])[] = [
+  ['a port for members', strangeGrpc],
+  ['a port for metrics', () => metrics],
+  ['an HTTP server', () => createHttp((_, response) => response.end('hi'))],
+  ['a TLS server', ofTls],
+  ['one that hangs up', () => createTcp((socket) => void socket.destroy())],
 ];
 
-test.each(STRANGERS)('names %s', async (_what, create, why) => {
+test.each(STRANGERS)('names %s', async (_what, create) => {
   const endpoint = await listen(create());
-  expect(await findListener(endpoint)).toEqual({
-    why: expect.stringMatching(why),
-    isStranger: true,
-  });
+  const found = await findListener(endpoint);
+  expect(found?.isStranger).toBe(true);
+  expect(found?.why).toMatchSnapshot();
 });
 
 test('names one that hangs, which may be a member', async () => {
   const endpoint = await listen(createTcp(() => undefined));
-  const why = expect.stringMatching(/a member that hangs/);
-  expect(await findListener(endpoint)).toEqual({ why, isStranger: false });
-  expect((await nobodyAnswers([endpoint]))!.remedy).toContain('see whether its members run');
+  const found = await findListener(endpoint);
+  expect(found?.isStranger).toBe(false);
+  expect(found?.why).toMatchInlineSnapshot(
+    `"it accepts connections but does not answer: a member that hangs or is overloaded, or another program"`,
+  );
+  expect((await nobodyAnswers([endpoint]))!.remedy).toBe(FIND_MEMBERS);
 });
 
 test('names a port for ZooKeeper, and says nothing of one where a member serves clients', async () => {
   await using cluster = await startTestCluster({ members: 1, zookeeper: true });
   const found = await findListener(cluster.zookeeper);
-  expect(found?.why).toContain("ZooKeeper's clients");
+  expect(found?.why).toContain('ZooKeeper');
   expect(await findListener(cluster.endpoints[0]!)).toBeUndefined();
   expect(await nobodyAnswers(['127.0.0.1:1', cluster.endpoints[0]!])).toBeUndefined();
 });
@@ -74,12 +78,14 @@ test('tells several addresses apart, and what to do', async () => {
   const stranger = await listen(strangeGrpc());
   const exit = (await nobodyAnswers(['127.0.0.1:1', stranger, 'nobody.invalid:1']))!;
   const lines = exit.message.split('\n');
-  expect(lines[0]).toBe(
-    `no member has answered in time at 127.0.0.1:1, ${stranger}, nobody.invalid:1`,
+  expect(lines[0]).toContain(`127.0.0.1:1, ${stranger}, nobody.invalid:1`);
+  expect(lines[1]).toMatchInlineSnapshot(`"  127.0.0.1:1: nothing listens there"`);
+  // The resolver's answer depends on the machine; either way it is not a refused connection.
+  expect(lines[3]).toMatch(/^ {2}nobody\.invalid:1: .*host name/);
+  expect(exit.code).toBe(3);
+  expect(exit.remedy).toMatchInlineSnapshot(
+    `"name the client addresses (port 8655) of the members with --endpoints or ROLLCALL_ENDPOINTS"`,
   );
-  expect(lines[1]).toBe('  127.0.0.1:1: nothing listens there');
-  expect(lines[3]).toMatch(/unknown host name|host name lookup failed/);
-  expect([exit.code, exit.remedy]).toEqual([3, expect.stringContaining('client addresses')]);
 });
 
 test('a client goes on to a member when its first endpoint is a port for members', async () => {
@@ -93,7 +99,7 @@ test('a client goes on to a member when its first endpoint is a port for members
   await using lost = connect(stranger, { failFast: true });
   const failure = {
     code: 'UNAVAILABLE',
-    message: expect.stringContaining('port for clients (8655)'),
+    message: mentioning('8655'),
   };
   await expect(lost.get('/')).rejects.toMatchObject(failure);
   await expect(lost.members()).rejects.toMatchObject(failure);

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { noSuchNamespace } from '../../../src/cli/near/lookup.js';
 import { connect } from '../../../src/client/index.js';
 import { eventually, Harness } from '../../doors/grpc/harness.js';
+import { mentioning } from '../../support/errors.js';
 
 let harness: Harness;
 
@@ -17,7 +18,7 @@ afterAll(() => harness.stop());
 
 test('an admin reads which one was meant', async () => {
   expect(await noSuchNamespace([harness.address], 'stagin')).toMatchObject({
-    message: 'there is no namespace "stagin"; did you mean staging?',
+    message: mentioning('"stagin"', 'staging'),
     remedy: expect.stringContaining('rollcall namespace list'),
   });
   expect(await noSuchNamespace([harness.address], 'staging')).toBeUndefined();

@@ -20,24 +20,28 @@ it.each([
 
 describe('a registration', () => {
   it('joins when the id is free', () => {
-    expect(taking()).toBe('it would be registered');
+    expect(taking()).toMatchInlineSnapshot(`"it would be registered"`);
   });
 
   it('takes its own place again, even a live one', () => {
-    expect(taking({ instance: SPEC, session: SESSION })).toContain('renew its registration');
+    expect(taking({ instance: SPEC, session: SESSION })).toMatchInlineSnapshot(
+      `"it would renew its registration: same address and port"`,
+    );
   });
 
   it('takes over from who is gone, and from who is displaced', () => {
     const gone = { ...SESSION, detached: true };
-    expect(taking({ instance: ELSEWHERE, session: gone })).toContain('an instance that is gone');
+    expect(taking({ instance: ELSEWHERE, session: gone })).toMatchInlineSnapshot(
+      `"it would replace an instance that is gone"`,
+    );
     expect(taking({ instance: ELSEWHERE, session: SESSION })).toContain('10.0.0.2:80');
   });
 
   it('shows DRAINING when an operator drains it', () => {
     const by = { who: 'ann', reason: 'upgrade', until: 0, revision: asRevision(5) };
     const answer = { takesOver: false, override: { action: 'drain', ...by } } as const;
-    expect(describeAnswer(answer, SPEC, undefined)).toBe(
-      'it would be registered; it would show DRAINING: drained by ann (upgrade)',
+    expect(describeAnswer(answer, SPEC, undefined)).toMatchInlineSnapshot(
+      `"it would be registered; it would show DRAINING: drained by ann (upgrade)"`,
     );
   });
 });

@@ -37,22 +37,16 @@ describe('a template', () => {
   });
 
   it.each([
-    [
-      '{{#service web}}\n{{adress}}{{/service web}}',
-      'line 2: servers have no field "adress"; did you mean address?',
-    ],
-    [
-      '{{#service web}}{{/service web}}\n\n{{port}}',
-      'line 3: {{port}} stands outside of a service',
-    ],
-    ['{{#service web}}{{address.length}}{{/service web}}', 'no field "address.length"'],
-    ['{{#service a/b}}{{/service a/b}}', 'must not contain /'],
-    ['{{#service web}}{{>other}}{{/service web}}', 'cannot hold another one'],
-    ['{{#service web}}', 'Unclosed section'],
-    ['{{#web}}{{/web}}', 'stands outside of a service'],
-    ['no service', 'names no service'],
-  ])('%j is refused', (text, problem) => {
-    expect(() => readTemplate(text)).toThrow(problem);
+    '{{#service web}}\n{{adress}}{{/service web}}',
+    '{{#service web}}{{/service web}}\n\n{{port}}',
+    '{{#service web}}{{address.length}}{{/service web}}',
+    '{{#service a/b}}{{/service a/b}}',
+    '{{#service web}}{{>other}}{{/service web}}',
+    '{{#service web}}',
+    '{{#web}}{{/web}}',
+    'no service',
+  ])('%j is refused', (text) => {
+    expect(() => readTemplate(text)).toThrowErrorMatchingSnapshot();
   });
 });
 

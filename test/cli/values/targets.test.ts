@@ -66,10 +66,16 @@ describe('an entry of an access list', () => {
 describe('other values', () => {
   it('paths are absolute; only a new one may leave its last part to the digits', () => {
     expect(parsePath('/a/b')).toBe('/a/b');
-    expect(() => parsePath('a')).toThrow('path');
-    expect(() => parsePath('/a/')).toThrow('path');
+    expect(() => parsePath('a')).toThrowErrorMatchingInlineSnapshot(
+      `[InvalidArgumentError: Expected a path, as in /services/web: path must start with /.]`,
+    );
+    expect(() => parsePath('/a/')).toThrowErrorMatchingInlineSnapshot(
+      `[InvalidArgumentError: Expected a path, as in /services/web: path must not end with /.]`,
+    );
     expect(parseNewPath('/a/')).toBe('/a/');
-    expect(() => parseNewPath('a/')).toThrow('path');
+    expect(() => parseNewPath('a/')).toThrowErrorMatchingInlineSnapshot(
+      `[InvalidArgumentError: Expected a path, as in /locks/a: path must start with /.]`,
+    );
   });
 
   it('an instance that is named twice is meant once', () => {
@@ -90,8 +96,12 @@ describe('other values', () => {
 
   it('sizes and versions are numbers', () => {
     expect(parseSizeOption('10M')).toBe(10 * 1024 * 1024);
-    expect(() => parseSizeOption('0')).toThrow('size');
+    expect(() => parseSizeOption('0')).toThrowErrorMatchingInlineSnapshot(
+      `[InvalidArgumentError: Expected a size above 0: 500, 64K, 10M, 1G.]`,
+    );
     expect(parseVersion('0')).toBe(0);
-    expect(() => parseVersion('-1')).toThrow('version');
+    expect(() => parseVersion('-1')).toThrowErrorMatchingInlineSnapshot(
+      `[InvalidArgumentError: Expected a version: a whole number, 0 or more.]`,
+    );
   });
 });

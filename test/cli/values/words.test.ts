@@ -61,16 +61,16 @@ describe('times', () => {
   it('have their day only when it is another one', () => {
     expect(describeTime(NOW - 200_000, NOW)).toBe('14:02:11');
     expect(describeTime(NOW - 86_400_000, NOW)).toBe('2026-01-01 14:05:31');
-    expect(describeAgo(NOW - 200_000, NOW)).toBe('3m20s ago (14:02:11)');
+    expect(describeAgo(NOW - 200_000, NOW)).toMatchInlineSnapshot(`"3m20s ago (14:02:11)"`);
   });
 
   it('of a clock that runs ahead are now, not in the future', () => {
-    expect(describeAgo(NOW + 5_000, NOW)).toContain('0ms ago');
+    expect(describeAgo(NOW + 5_000, NOW)).toMatchInlineSnapshot(`"0ms ago (14:05:36)"`);
   });
 
   it('that stand until lifted say so', () => {
-    expect(describeUntil(0, NOW)).toBe('until `rollcall undrain`');
-    expect(describeUntil(NOW + 600_000, NOW)).toBe('until 14:15:31 (10m)');
+    expect(describeUntil(0, NOW)).toMatchInlineSnapshot(`"until \`rollcall undrain\`"`);
+    expect(describeUntil(NOW + 600_000, NOW)).toMatchInlineSnapshot(`"until 14:15:31 (10m)"`);
   });
 });
 
@@ -97,8 +97,8 @@ describe('data', () => {
     expect(terminalText(Buffer.from('a\tb\n\u001b[31mred'))).toBe('a\tb\n\\u001b[31mred');
     expect(terminalText(binary)).toBeUndefined();
     expect(describePayload({ data: Buffer.from('\u001bc') })).toBe('\\u001bc');
-    expect(describePayload({ data: binary })).toBe('3 B, binary');
-    expect(describePayload({ data: new Uint8Array(0) })).toBe('empty');
+    expect(describePayload({ data: binary })).toMatchInlineSnapshot(`"3 B, binary"`);
+    expect(describePayload({ data: new Uint8Array(0) })).toMatchInlineSnapshot(`"empty"`);
     expect(describePayload({ data: Buffer.from('x'.repeat(100)) })).toMatch(/^100 B, x{60}…$/);
   });
 

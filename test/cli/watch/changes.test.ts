@@ -7,6 +7,7 @@ import { type Change, changesOf, type Roll } from '../../../src/cli/watch/hooks.
 import type { Instance, InstanceList, RollEvent } from '../../../src/client/index.js';
 import { RollcallError } from '../../../src/types/errors.js';
 import { asRevision } from '../../../src/types/ids.js';
+import { errorWith } from '../../support/errors.js';
 import { instance } from '../../support/instance.js';
 
 const AT = 1_700_000_000_000;
@@ -102,7 +103,7 @@ it('does not believe a read of before the list', async () => {
 
 it('fails when it may not read', async () => {
   const denied = new RollcallError('DENIED', 'not for you');
-  await expect(see([snapshot(5, [])], [denied])).rejects.toThrow('DENIED');
+  await expect(see([snapshot(5, [])], [denied])).rejects.toThrow(errorWith('DENIED'));
 });
 
 it('shows the list of another cluster, whatever its revision', async () => {

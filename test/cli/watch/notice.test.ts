@@ -84,6 +84,6 @@ it('gives the URL of workers that share a port once', () => {
 });
 
 it('is told in a few words', () => {
-  expect(describeNotice(noticeOf('web', LEAVE))).toBe('leave web/green, rev 9');
-  expect(describeNotice(mergedNotice('web', LEAVE))).toBe('changes web, rev 9');
+  expect(describeNotice(noticeOf('web', LEAVE))).toMatchInlineSnapshot(`"leave web/green, rev 9"`);
+  expect(describeNotice(mergedNotice('web', LEAVE))).toMatchInlineSnapshot(`"changes web, rev 9"`);
 });

@@ -3,6 +3,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { beforeEach, expect, it, vi } from 'vitest';
 import { instanceRow } from '../../../src/cli/rows.js';
 import { type Notice, postNotice, type WebhookTiming } from '../../../src/cli/watch/hooks.js';
+import { mentioning } from '../../support/errors.js';
 import { instance } from '../../support/instance.js';
 import { closedPort, httpServer } from '../check/servers.js';
 
@@ -72,7 +73,7 @@ it('tries again after 5xx and after silence, with the same key', async () => {
 
 it('gives up after so many tries, and says why', async () => {
   const { url, received } = await receiver(500);
-  expect(await post(url)).toEqual({ reason: 'answered with status 500', tries: 4 });
+  expect(await post(url)).toEqual({ reason: mentioning('500'), tries: 4 });
   expect(received).toHaveLength(4);
   const closed = `http://127.0.0.1:${await closedPort()}/`;
   expect(await post(closed)).toEqual({ reason: 'ECONNREFUSED', tries: 4 });
@@ -80,7 +81,7 @@ it('gives up after so many tries, and says why', async () => {
 
 it.each([301, 400, 404, 410, 422])('does not try again what was answered %i', async (status) => {
   const { url, received } = await receiver(status, 200);
-  expect(await post(url)).toEqual({ reason: `answered with status ${status}`, tries: 1 });
+  expect(await post(url)).toEqual({ reason: mentioning(String(status)), tries: 1 });
   expect(received).toHaveLength(1);
 });
 
@@ -91,5 +92,5 @@ it('tries no further when it is to stop', async () => {
     response.writeHead(500).end();
   });
   const undelivered = await post(`http://127.0.0.1:${port}/`, stop.signal);
-  expect(undelivered).toEqual({ reason: 'answered with status 500', tries: 1 });
+  expect(undelivered).toEqual({ reason: mentioning('500'), tries: 1 });
 });

@@ -5,6 +5,8 @@ import type { Client } from '../../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../../src/types/limits.js';
 import { until } from '../../support/drill.js';
+import { mentioning } from '../../support/errors.js';
+import { redact } from '../../support/redact.js';
 
 const MANY = 4 * DEPARTURES_PER_SERVICE_MAX;
 
@@ -39,8 +41,8 @@ it('those whose departures are not recorded any more left with others', async ()
     expect(facts.departures).toEqual([]);
     expect(facts.crowd).toMatchObject({ type: 'left', names: [`web/${id}`] });
     const [gone, how, more] = describeWhy(facts, Date.now());
-    expect(gone).toBe(`web/${id} is not registered.`);
-    expect(how).toMatch(/^It left .* ago \(.*: zone b; .*closed/);
+    expect(redact(gone!, { id })).toMatchSnapshot();
+    expect(how).toEqual(mentioning('zone b', 'closed'));
     expect(more).toMatch(/`rollcall events --since \d+m`/);
   }
 });
