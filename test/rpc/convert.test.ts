@@ -90,7 +90,14 @@ describe('what goes over the wire', () => {
   });
 
   it('turns an error code of a later version into one that this version knows', () => {
-    const plain = { code: 'LATER', message: '', position: 0, retryAfterMs: 0, outcome: 1, reason: '' };
+    const plain = {
+      code: 'LATER',
+      message: '',
+      position: 0,
+      retryAfterMs: 0,
+      outcome: 1,
+      reason: '',
+    };
     expect(errorFrom({ ...plain, retryable: true })).toMatchObject({ code: 'UNAVAILABLE' });
     expect(errorFrom({ ...plain, retryable: false })).toMatchObject({ code: 'INTERNAL' });
   });
