@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { listFiles } from '../scripts/staleness.mjs';
 import { cycleProblems } from './support/tidy/cycles.js';
-import { importProblems, LAYERS, purityProblems } from './support/tidy/layers.js';
+import { clockProblems, importProblems, LAYERS, purityProblems } from './support/tidy/layers.js';
 import {
   deadFiles,
   defaultExportProblems,
@@ -80,6 +80,10 @@ describe('the repository', () => {
 
   test('keeps its pure layers pure', () => {
     expect(over(src, belowSrc(purityProblems))).toEqual([]);
+  });
+
+  test('does not use the system clock in protocol adapters', () => {
+    expect(over(src, belowSrc(clockProblems))).toEqual([]);
   });
 
   test('keeps files and functions short', () => {
@@ -239,6 +243,14 @@ describe('the checks', () => {
     expect(purityProblems('server/member.ts', source)).toEqual([]);
     expect(purityProblems('tree/apply.ts', `// ${source}`)).toEqual([]);
   });
+
+  test.each(["import { systemTime } from '../time/system.js';", 'Date.now()', 'performance.now()'])(
+    'a protocol adapter may not contain %s',
+    (source) => {
+      expect(clockProblems('doors/ports.ts', source)).toHaveLength(1);
+      expect(clockProblems('server/main.ts', source)).toEqual([]);
+    },
+  );
 
   test('functions are measured by their indentation', () => {
     const body = '    work();\n'.repeat(80);

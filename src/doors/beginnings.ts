@@ -5,16 +5,18 @@
  * bounded with them.
  */
 import { CLIENTS_TURN_MS_MAX } from '../types/limits.js';
+import type { Time } from '../types/ports.js';
 import { Lanes } from '../types/shares.js';
 
-/** Those of the machine: an application's test with a clock of its own may have members in its process. */
-const { setImmediate } = globalThis;
-const now = performance.now.bind(performance);
-
 export class Beginnings {
+  readonly #time: Time;
   readonly #waiting = new Lanes<() => void>();
   /** When the first call of this turn began; undefined when none has. */
   #turnMs: number | undefined;
+
+  constructor(time: Time) {
+    this.#time = time;
+  }
 
   add(holder: string, begin: () => void): void {
     if (this.#waiting.length === 0 && this.#hasTime()) begin();
@@ -22,10 +24,10 @@ export class Beginnings {
   }
 
   #hasTime(): boolean {
-    const nowMs = now();
+    const nowMs = this.#time.nowMs();
     if (this.#turnMs === undefined) {
       this.#turnMs = nowMs;
-      setImmediate(() => {
+      this.#time.defer(() => {
         this.#turnMs = undefined;
         this.#goOn();
       });

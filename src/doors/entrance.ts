@@ -24,7 +24,7 @@ export interface Guest {
   readonly problem: RollcallError | undefined;
 }
 
-export interface EntranceTerms extends Pick<DoorContext, 'tls' | 'logger'> {
+export interface EntranceTerms extends Pick<DoorContext, 'tls' | 'logger' | 'time'> {
   /** What is spoken here over TLS, by its names in ALPN. Left out: its clients know nothing of that. */
   readonly protocols?: readonly string[] | undefined;
   readonly welcome: (guest: Guest) => void;
@@ -85,7 +85,7 @@ export class Entrance {
 
   #note(socket: Socket, problem: string): void {
     const why = { peer: originOf(socket), problem };
-    if (this.#refusals.isNews(why, performance.now()))
+    if (this.#refusals.isNews(why, this.#terms.time.nowMs()))
       this.#terms.logger.warn({ event: 'client.refused', ...why }, `refused a client: ${problem}`);
   }
 }

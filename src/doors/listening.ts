@@ -25,11 +25,11 @@ export interface Doorkeeper extends Pick<EntranceTerms, 'protocols'> {
   readonly welcome: (client: Client) => void;
 }
 
-type ListenTerms = Pick<DoorContext, 'listen' | 'service' | 'metrics' | 'tls' | 'logger'>;
+type ListenTerms = Pick<DoorContext, 'listen' | 'service' | 'metrics' | 'tls' | 'logger' | 'time'>;
 
 /** Rejects with the code of the system when it cannot listen. */
 export async function listenForClients(
-  { listen, service, metrics, tls: ownTls, logger }: ListenTerms,
+  { listen, service, metrics, tls: ownTls, logger, time }: ListenTerms,
   { name, protocols, isPlain = false, welcome }: Doorkeeper,
 ): Promise<Listening> {
   const tls = isPlain ? undefined : ownTls;
@@ -37,7 +37,7 @@ export async function listenForClients(
   /** By the place that they come from, which is the same with TLS and without. */
   const open = new Map<string, AdmittedConnection>();
   const entrance = new Entrance({
-    ...{ tls, logger, protocols },
+    ...{ tls, logger, time, protocols },
     welcome: (guest) => {
       if (!isPlain && !(guest.socket instanceof TLSSocket)) metrics.plaintext(name, guest.socket);
       const connection = open.get(originOf(guest.socket));

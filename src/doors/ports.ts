@@ -3,7 +3,6 @@
  * of it.
  */
 import { randomBytes } from 'node:crypto';
-import { systemTime } from '../time/system.js';
 import type { Time } from '../types/ports.js';
 
 export interface Ports extends Time {
@@ -11,4 +10,14 @@ export interface Ports extends Time {
   entropy(count: number): Uint8Array;
 }
 
-export const systemPorts: Ports = { ...systemTime, entropy: randomBytes };
+/** The ports of an adapter that runs on the member's clock. */
+export function portsOf(time: Time): Ports {
+  return {
+    nowMs: time.nowMs.bind(time),
+    wallMs: time.wallMs.bind(time),
+    defer: time.defer.bind(time),
+    after: time.after.bind(time),
+    every: time.every.bind(time),
+    entropy: randomBytes,
+  };
+}

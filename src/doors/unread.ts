@@ -5,8 +5,8 @@
 
 import type { Socket } from 'node:net';
 import { READ_BYTES_MIN } from '../types/limits.js';
+import type { Time } from '../types/ports.js';
 import type { SharedCount } from '../types/shares.js';
-import { systemPorts } from './ports.js';
 
 /** Between two looks at who reads. */
 const LOOK_MS = 2_500;
@@ -24,12 +24,14 @@ interface Owed {
 
 export class Unread {
   readonly #all: SharedCount;
+  readonly #time: Time;
   /** Connections whose clients have to take something. */
   readonly #owed = new Map<Reader, Owed>();
   #isLooking = false;
 
-  constructor(all: SharedCount) {
+  constructor(all: SharedCount, time: Time) {
     this.#all = all;
+    this.#time = time;
   }
 
   /** Something was written, and did not leave at once. */
@@ -58,7 +60,7 @@ export class Unread {
   #lookLater(): void {
     if (this.#isLooking || this.#owed.size === 0) return;
     this.#isLooking = true;
-    systemPorts.after(LOOK_MS, () => {
+    this.#time.after(LOOK_MS, () => {
       this.#isLooking = false;
       this.#look();
       this.#lookLater();

@@ -5,7 +5,7 @@
 import type { CredentialSource, TlsMode } from '../trust/acceptor.js';
 import type { Examination, SlowRequest } from '../types/examination.js';
 import { fullPath, HIDDEN_COUNTS, rootOf } from '../types/namespace.js';
-import type { Logger } from '../types/ports.js';
+import type { Logger, Time } from '../types/ports.js';
 import type { LogLine } from '../types/recent-log.js';
 import type { LargestNodes } from './metrics/largest-nodes.js';
 import type { Metrics } from './metrics/metrics.js';
@@ -31,6 +31,8 @@ export interface DoorContext {
   /** All that the member measures, for the door that shows it. */
   readonly registry: { readonly contentType: string; metrics(): Promise<string> };
   readonly logger: Logger;
+  /** The member's clock. Adapters read no other; only socket timeouts use Node's timers. */
+  readonly time: Time;
   /** Hash of the token in the data directory. Left out: there is none. */
   readonly ownerHash?: string | undefined;
   /** Everybody may read the metrics, whatever the rules of access say. */

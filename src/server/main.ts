@@ -22,7 +22,7 @@ import type { MemberId } from '../types/ids.js';
 import { refusal } from '../types/membership.js';
 import { asNamespace } from '../types/namespace.js';
 import type { PeerProof } from '../types/peer.js';
-import type { Logger } from '../types/ports.js';
+import type { Logger, Time } from '../types/ports.js';
 import type { RecentLog } from '../types/recent-log.js';
 import { FIRST_VERSION } from '../types/version.js';
 import { Connections } from './connections.js';
@@ -63,6 +63,7 @@ export async function startMember(config: MemberConfig): Promise<RunningMember> 
   const { signal } = closing;
   const signals = config.signal === undefined ? [signal] : [config.signal, signal];
   const kept: Kept = {
+    time: config.time ?? systemTime,
     metrics: createMetrics(VERSION),
     connections: new Connections(config.maxConnections),
     peerListen: config.peerListen,
@@ -95,7 +96,7 @@ export async function startMember(config: MemberConfig): Promise<RunningMember> 
   const follow = (): void => {
     life.assembled.member.failed.then((error) => {
       if (closed !== undefined) return;
-      const isOver = !(error instanceof Fenced) || !limit.allows(performance.now());
+      const isOver = !(error instanceof Fenced) || !limit.allows(kept.time.nowMs());
       if (isOver) return fail(error);
       restarting = restart().catch(fail);
     });
@@ -156,6 +157,8 @@ export interface MemberConfig {
   /** Of clients, at once; CONNECTIONS_MAX when left out. */
   readonly maxConnections?: number;
   readonly tuning?: Partial<Tuning>;
+  /** The clock of the member and its protocol adapters. Defaults to the system clock. */
+  readonly time?: Time | undefined;
   /** In the order in which they open. `listen`: HOST:PORT; in its next lives the member listens where it did. */
   readonly doors: readonly DoorPlan[];
   /** Ends the wait for the other founders. */
@@ -169,6 +172,7 @@ interface MemberTls {
 
 /** What outlives a life. */
 interface Kept {
+  readonly time: Time;
   readonly metrics: Metrics;
   readonly connections: Connections;
   /** HOST:PORT for peers; where they reached an earlier life. */
@@ -193,7 +197,7 @@ const DOORS_CLOSE_MS = 2_000;
 /** Resolves when it serves; until the founders have met, it waits. */
 async function startLife(config: MemberConfig, kept: Kept): Promise<Life> {
   const storage = await openStorage(config.dataDir, {
-    clock: systemTime,
+    clock: kept.time,
     onSync: (ms) => kept.metrics.fsync(ms / 1000),
   });
   await keepPrivate(config.dataDir, config.logger);
@@ -243,7 +247,7 @@ async function start(starting: Starting): Promise<Life> {
   });
   opened.push(async () => assembled.member.stop());
   const { member } = assembled;
-  kept.metrics.setSource(createReader(member, () => transport.traffic()));
+  kept.metrics.setSource(createReader(member, kept.time, () => transport.traffic()));
   await settleIn(starting, assembled, prover);
   const { metrics, connections } = kept;
   const examined = { config, member, diskSpace, metrics, connectionsMax: connections.limit };
@@ -359,13 +363,13 @@ async function assemble(
     storage,
     ...ports,
     connections: kept.connections,
-    clock: systemTime,
+    clock: kept.time,
     random: createCryptoRandom(),
     logger: config.logger,
     tuning: { ...DEFAULT_TUNING, ...config.tuning },
     describeSelf: () => describeSelf(config, memberId),
     sessionEnded: (cause) => countEnd(metrics, cause),
-    lacked: lackNotice({ logger: config.logger, metrics, clock: systemTime }),
+    lacked: lackNotice({ logger: config.logger, metrics, clock: kept.time }),
     pushed: (ms) => metrics.pushLag(ms / 1000),
     historyEnded: (endedBy) => storage.writeIdentity({ ...storage.identity!, endedBy }),
   });
@@ -391,14 +395,14 @@ async function openDoors(
   { member: service }: AssembledMember,
   examiner: Examining,
 ): Promise<OpenDoor[]> {
-  const { metrics, doorAddresses } = kept;
+  const { metrics, doorAddresses, time } = kept;
   const { cluster = DEFAULT_CLUSTER, logger, isMetricsOpen } = config;
   const tls = config.tls && { ...config.tls, cluster };
   const ownerHash = await writeOwnerToken(config.dataDir, logger);
   const { registry } = metrics;
   const context = {
     ...{ service, metrics, registry, logger, tls, ownerHash },
-    ...{ isMetricsOpen, examiner },
+    ...{ isMetricsOpen, examiner, time },
   };
   const doors: OpenDoor[] = [];
   for (const [i, { open, listen, choices, beside }] of config.doors.entries()) {
@@ -465,7 +469,10 @@ const HEARD_WITHIN_MS = 1_000;
  * knows, so that `rollcall status` can say from any of them why it is missing. Resolves when each of them was told, or when
  * that takes too long.
  */
-async function sayTooOld({ config, storage }: Starting, transport: SocketTransport): Promise<void> {
+async function sayTooOld(
+  { config, kept, storage }: Starting,
+  transport: SocketTransport,
+): Promise<void> {
   const { memberId, founders } = storage.identity!;
   const { knownVersion } = { ...DEFAULT_TUNING, ...config.tuning };
   const about = describeSelf(config, memberId);
@@ -497,5 +504,5 @@ async function sayTooOld({ config, storage }: Starting, transport: SocketTranspo
     transport.setPeers(founders.voters);
     told();
   });
-  await within(systemTime, HEARD_WITHIN_MS, heard);
+  await within(kept.time, HEARD_WITHIN_MS, heard);
 }

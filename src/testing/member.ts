@@ -13,7 +13,7 @@ import { DEFAULT_TUNING, type Tuning } from '../server/tuning.js';
 import { MemoryDisk } from '../storage/memory-disk.js';
 import { MemoryStateDatabases } from '../storage/memory-state-database.js';
 import { type MemberStorage, openMemoryStorage } from '../storage/open.js';
-import { ownTimers } from '../time/system.js';
+import { ownTimers, systemTime } from '../time/system.js';
 import type { MemoryNetwork } from '../transport/memory-network.js';
 import type { Transport, TransportHandler } from '../transport/transport.js';
 import type { History } from '../types/history.js';
@@ -133,7 +133,14 @@ export class MemoryMember {
     this.#process = process;
     const storage = await this.#openStorage(process);
     const member = await this.#assemble(storage, process);
-    const context = { service: member, metrics, registry, logger, listen: '127.0.0.1:0' };
+    const context = {
+      service: member,
+      metrics,
+      registry,
+      logger,
+      time: systemTime,
+      listen: '127.0.0.1:0',
+    };
     const doors = await Promise.all(this.#relayed.map(({ open }) => open(context)));
     this.#doors = doors;
     this.member = member;

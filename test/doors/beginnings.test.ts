@@ -2,6 +2,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { Beginnings } from '../../src/doors/beginnings.js';
+import { systemTime } from '../../src/time/system.js';
 import { CLIENTS_TURN_MS_MAX } from '../../src/types/limits.js';
 
 const CALLS = 100;
@@ -12,7 +13,7 @@ function work(ms: number): void {
 }
 
 it('begins a few milliseconds of calls a turn, all of them in order', async () => {
-  const beginnings = new Beginnings();
+  const beginnings = new Beginnings(systemTime);
   const begun: number[] = [];
   const begin = (call: number) =>
     beginnings.add('token:ann', () => {
@@ -36,7 +37,7 @@ it('begins a few milliseconds of calls a turn, all of them in order', async () =
 });
 
 it('begins a single call at once', async () => {
-  const beginnings = new Beginnings();
+  const beginnings = new Beginnings(systemTime);
   for (let turn = 0; turn < 3; turn++) {
     let hasBegun = false;
     beginnings.add('token:ann', () => {
@@ -48,7 +49,7 @@ it('begins a single call at once', async () => {
 });
 
 it('begins a call of somebody who has one before those of somebody who has a hundred', async () => {
-  const beginnings = new Beginnings();
+  const beginnings = new Beginnings(systemTime);
   const begun: string[] = [];
   const add = (holder: string) =>
     beginnings.add(holder, () => {

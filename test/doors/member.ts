@@ -3,6 +3,7 @@ import { Connections } from '../../src/server/connections.js';
 import type { DoorContext } from '../../src/server/door.js';
 import { createMetrics } from '../../src/server/metrics/metrics.js';
 import type { Service, ServiceStatus } from '../../src/server/service.js';
+import { systemTime } from '../../src/time/system.js';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
@@ -47,5 +48,5 @@ export function memberWith(status: Partial<ServiceStatus>, listen = '127.0.0.1:0
       throw new Error('the HTTP door attaches nothing');
     },
   };
-  return { service, metrics, registry: metrics.registry, logger, listen };
+  return { service, metrics, registry: metrics.registry, logger, time: systemTime, listen };
 }

@@ -9,6 +9,7 @@ import { Client, credentials, status } from '@grpc/grpc-js';
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { openHttpDoor } from '../../src/doors/http/server.js';
 import { services } from '../../src/rpc/definitions.js';
+import { systemTime } from '../../src/time/system.js';
 import { HTTP_CONNECTIONS_MAX } from '../../src/types/limits.js';
 import { mentioning } from '../support/errors.js';
 import { callOn, eventually, Harness, SILENT } from './grpc/harness.js';
@@ -157,7 +158,7 @@ describe('the port for metrics and health', () => {
   async function open(isMetricsOpen = false): Promise<void> {
     const { service, metrics } = harness.member;
     const context = { service, metrics, registry: metrics.registry, logger: SILENT, isMetricsOpen };
-    const door = await openHttpDoor({ ...context, listen: '127.0.0.1:0' });
+    const door = await openHttpDoor({ ...context, time: systemTime, listen: '127.0.0.1:0' });
     onTestFinished(() => door.close(0));
     address = door.address;
   }

@@ -15,6 +15,7 @@ import { NO_AUTH } from '../../src/doors/zookeeper/jute/codes.js';
 import { openZooKeeperDoor } from '../../src/doors/zookeeper/server.js';
 import { services } from '../../src/rpc/definitions.js';
 import type { DoorOpener } from '../../src/server/door.js';
+import { systemTime } from '../../src/time/system.js';
 import type { TlsMode } from '../../src/trust/acceptor.js';
 import { PERMISSIONS_ALL } from '../../src/types/node.js';
 import { mint, mintAuthority, mintClientOf, type Pair } from '../support/credentials.js';
@@ -43,6 +44,7 @@ async function open(opener: DoorOpener, mode: TlsMode) {
   const source = new TestSource(own, ca.cert);
   const door = await opener({
     ...{ service, metrics, registry: metrics.registry, logger, listen: '127.0.0.1:0' },
+    time: systemTime,
     tls: { source, mode, cluster: 'demo' },
   });
   onTestFinished(() => door.close(0));

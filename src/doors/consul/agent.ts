@@ -20,7 +20,6 @@ import { CONSUL_REGISTERED_MAX } from '../../types/limits.js';
 import { rootFor } from '../../types/namespace.js';
 import { ROOT } from '../../types/path.js';
 import { shownBy } from '../../types/shares.js';
-import { systemPorts } from '../ports.js';
 import type { Answer, Asked, Backing, GuestRoute } from '../web/guest-api.js';
 import { json } from './catalog.js';
 import { checkOf, serviceOf } from './entries.js';
@@ -89,8 +88,12 @@ function again(
 }
 
 /** Programs that register others say the same again and again: what changes nothing must wake nobody. */
-async function registerForGood(stated: object, asked: Asked, { run }: Backing): Promise<void> {
-  const registeredAt = systemPorts.wallMs();
+async function registerForGood(
+  stated: object,
+  asked: Asked,
+  { run, time }: Backing,
+): Promise<void> {
+  const registeredAt = time.wallMs();
   const message = fromJson('RegisterRequest', { ...stated, registeredAt, static: true });
   const spec = instanceSpec(message, { address: asked.address, registeredAt });
   if (spec instanceof RollcallError) throw spec;

@@ -19,7 +19,6 @@ import {
   CONSUL_CHECKS_AT_ONCE_MAX,
   CONSUL_PROBES_MAX,
 } from '../../types/limits.js';
-import { systemPorts } from '../ports.js';
 import type { Backing } from '../web/guest-api.js';
 import { type Own, ownOf, type Probe } from './own.js';
 import { hostIn, type Reach, urlOf } from './reach.js';
@@ -54,7 +53,7 @@ export class Examiner {
 
   /** Returns what ends it. */
   start(): () => void {
-    return systemPorts.every(LOOK_MS, () => void this.#look());
+    return this.#backing.time.every(LOOK_MS, () => void this.#look());
   }
 
   async #look(): Promise<void> {
@@ -66,7 +65,7 @@ export class Examiner {
       // It knows no roll yet, or no longer: those that it knows are looked after.
     }
     this.#isLooking = false;
-    const nowMs = systemPorts.nowMs();
+    const nowMs = this.#backing.time.nowMs();
     const due = [...this.#patients.values()].filter(
       (patient) => !patient.isExamined && patient.dueMs <= nowMs,
     );
@@ -118,7 +117,7 @@ export class Examiner {
 
   async #tell(patient: Patient, isUp: boolean): Promise<void> {
     const { instance, own } = patient;
-    const nowMs = systemPorts.nowMs();
+    const nowMs = this.#backing.time.nowMs();
     patient.illSinceMs = isUp ? undefined : (patient.illSinceMs ?? nowMs);
     const illMs = nowMs - (patient.illSinceMs ?? nowMs);
     // Who is not renewed leaves.

@@ -33,7 +33,7 @@ export interface Packet {
 }
 
 export class DnsDoor {
-  readonly #ports: Ports;
+  readonly ports: Ports;
   readonly #metrics: Terms['metrics'];
   readonly #fault: Fault;
   readonly #rolls: Rolls;
@@ -48,7 +48,7 @@ export class DnsDoor {
   constructor({ service, metrics, logger, choices = {}, beside = [], ports }: Terms) {
     const fault = faultsTo(logger);
     const context = { service, fault, ports };
-    this.#ports = ports;
+    this.ports = ports;
     this.#metrics = metrics;
     this.#fault = fault;
     const pulse = new Pulse(ports);
@@ -135,7 +135,7 @@ export class DnsDoor {
         this.#waiting -= 1;
         resolve(isKnown);
       };
-      const cancel = this.#ports.after(DNS_WAIT_MS_MAX, () => over(false));
+      const cancel = this.ports.after(DNS_WAIT_MS_MAX, () => over(false));
       const leave = this.#directory.whenKnown(() => over(true));
     });
   }

@@ -7,15 +7,15 @@ import type { DoorContext, OpenDoor } from '../../server/door.js';
 import { parseHostPort, plainAddress } from '../../types/address.js';
 import { DNS_IDLE_MS_MAX } from '../../types/limits.js';
 import { listenForClients } from '../listening.js';
-import { systemPorts } from '../ports.js';
+import { portsOf } from '../ports.js';
 import { Unread } from '../unread.js';
 import type { Asker } from './askers.js';
 import { DnsDoor } from './door.js';
 import { HEADER_BYTES, MESSAGE_BYTES_MAX } from './wire/codes.js';
 
 export async function openDnsDoor(context: DoorContext): Promise<OpenDoor> {
-  const door = new DnsDoor({ ...context, ports: systemPorts });
-  const unread = new Unread(context.service.connections.unread);
+  const door = new DnsDoor({ ...context, ports: portsOf(context.time) });
+  const unread = new Unread(context.service.connections.unread, context.time);
   const listening = await listenForClients(context, {
     name: 'dns',
     isPlain: true,
@@ -85,7 +85,7 @@ function listen(door: DnsDoor, { address, port, family }: At): Promise<PacketSoc
 }
 
 function receive(door: DnsDoor, socket: PacketSocket, message: Buffer, from: RemoteInfo): void {
-  const asker = door.askers.receive(plainAddress(from.address), systemPorts.nowMs());
+  const asker = door.askers.receive(plainAddress(from.address), door.ports.nowMs());
   if (asker === 'silent') return door.ignore();
   const answer = asker === 'refused' ? door.refuse(message) : door.answer({ message, asker });
   if (answer instanceof Promise) void answer.then((late) => send(socket, late, from));
@@ -126,7 +126,7 @@ async function converse(
       if (answer !== undefined) await write(socket, answer, unread);
       answered += 1;
       if (answered % AT_ONCE_MAX === 0)
-        await new Promise<void>((resolve) => systemPorts.defer(resolve));
+        await new Promise<void>((resolve) => door.ports.defer(resolve));
     }
     socket.end();
   } catch {
@@ -138,9 +138,9 @@ async function converse(
 /** Whoever asks too much waits, and is not read meanwhile. */
 async function received(door: DnsDoor, address: string): Promise<Asker> {
   for (;;) {
-    const asker = door.askers.receive(address, systemPorts.nowMs());
+    const asker = door.askers.receive(address, door.ports.nowMs());
     if (typeof asker !== 'string') return asker;
-    await new Promise<void>((resolve) => systemPorts.after(PAUSE_MS, resolve));
+    await new Promise<void>((resolve) => door.ports.after(PAUSE_MS, resolve));
   }
 }
 

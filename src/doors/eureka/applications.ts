@@ -8,7 +8,7 @@ import { unweighted } from '../../roll/split.js';
 import { groupBy, madeOnce } from '../../types/groups.js';
 import type { Instance } from '../../types/instance.js';
 import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../types/limits.js';
-import { systemPorts } from '../ports.js';
+import type { Time } from '../../types/ports.js';
 import { type Described, describe, statusOf } from './instance.js';
 
 export type Format = 'json' | 'xml';
@@ -54,15 +54,20 @@ const CLASS = 'com.netflix.appinfo.InstanceInfo$DefaultDataCenterInfo';
 export function writeAll(
   { services, splits, changed }: Pick<RollWhole, 'services' | 'splits' | 'changed'>,
   format: Format,
+  time: Time,
 ): Promise<Buffer> {
   const called = [...services].map(([name, all]) => unweighted(all, splits.get(name)));
   const instances = called.flat();
-  return write(instances, format, FORMS[format].all(changed, hashOf(instances)));
+  return write(instances, FORMS[format].all(changed, hashOf(instances)), { format, time });
 }
 
 /** Of one application. */
-export function writeOne(instances: readonly Instance[], format: Format): Promise<Buffer> {
-  return write(instances, format, FORMS[format].one);
+export function writeOne(
+  instances: readonly Instance[],
+  format: Format,
+  time: Time,
+): Promise<Buffer> {
+  return write(instances, FORMS[format].one, { format, time });
 }
 
 export function instanceText(instance: Instance, format: Format): string {
@@ -73,8 +78,8 @@ export function instanceText(instance: Instance, format: Format): string {
 /** In pieces of some dozen kilobytes, between which others have their turn. */
 async function write(
   instances: readonly Instance[],
-  format: Format,
   [head, end]: Around,
+  { format, time }: { readonly format: Format; readonly time: Time },
 ): Promise<Buffer> {
   const { application, instance: textOf, between } = FORMS[format];
   const pieces: Buffer[] = [];
@@ -88,7 +93,7 @@ async function write(
       if (++count % HTTP_INSTANCES_AT_ONCE_MAX > 0) continue;
       pieces.push(Buffer.from(text));
       text = '';
-      await new Promise<void>((resolve) => systemPorts.defer(resolve));
+      await new Promise<void>((resolve) => time.defer(resolve));
     }
     text += behind;
   }

@@ -39,13 +39,13 @@ const written = madeOnce((_: RollWhole['services']): Partial<Record<Format, Prom
 /** Of every service. */
 const ALL = '';
 
-async function applications(asked: Asked, { rolls, service }: Backing): Promise<Answer> {
+async function applications(asked: Asked, { rolls, service, time }: Backing): Promise<Answer> {
   const whole = await rolls.readAll({ identities: asked.identities });
   // How often he asks is not to be seen where several clients share an address.
   service.readers.heard(ALL, EUREKA_HEARS_MS);
   const format = formatFor(asked);
   const known = written(whole.services);
-  known[format] ??= writeAll(whole, format);
+  known[format] ??= writeAll(whole, format, time);
   return answerIn(format, await known[format]);
 }
 
@@ -58,7 +58,10 @@ async function application(asked: Asked, backing: Backing): Promise<Answer> {
   const { instances, settings } = await setOf(asked, backing);
   if (instances.length === 0) return { status: 404 };
   const format = formatFor(asked);
-  return answerIn(format, await writeOne(unweighted(instances, splitOf(settings)), format));
+  return answerIn(
+    format,
+    await writeOne(unweighted(instances, splitOf(settings)), format, backing.time),
+  );
 }
 
 async function instance(asked: Asked, backing: Backing): Promise<Answer> {

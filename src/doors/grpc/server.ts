@@ -14,8 +14,9 @@ import type { DoorContext, OpenDoor } from '../../server/door.js';
 import type { Service } from '../../server/service.js';
 import type { RollcallError } from '../../types/errors.js';
 import { CONNECTIONS_REFUSED_AT_ONCE_MAX, REQUEST_BYTES_MAX } from '../../types/limits.js';
+import type { Time } from '../../types/ports.js';
 import { listenForClients } from '../listening.js';
-import { systemPorts } from '../ports.js';
+import { portsOf } from '../ports.js';
 import { identitiesOf } from './callers.js';
 import { tolerant } from './contained.js';
 import { createContext, type GrpcContext } from './context.js';
@@ -43,11 +44,11 @@ export async function openGrpcDoor(
   context: DoorContext,
   { everyMs, timeoutMs } = KEEPALIVE,
 ): Promise<OpenDoor> {
-  const { service, metrics, logger, tls, ownerHash, examiner } = context;
+  const { service, metrics, logger, tls, ownerHash, examiner, time } = context;
   const given = { service, metrics, logger, tls, ownerHash, examiner };
-  const shared = createContext({ ...given, ports: systemPorts });
+  const shared = createContext({ ...given, ports: portsOf(time) });
   const server = new WireServer({
-    ...{ everyMs, timeoutMs },
+    ...{ everyMs, timeoutMs, time },
     messageBytesMax: REQUEST_BYTES_MAX + REQUEST_SLACK_BYTES,
     streamsMax: STREAMS_PER_CONNECTION_MAX,
     sessionMegabytes: SESSION_MEMORY_MB,
@@ -57,8 +58,11 @@ export async function openGrpcDoor(
     isStranger: (caller) => service.access.isStranger(identitiesOf(caller)),
   });
   addServices(server, shared);
-  const health = addHealth(server, service);
-  const listening = await letIn(server, context);
+  const health = addHealth(server, service, time);
+  const listening = await letIn(server, context).catch((error: unknown) => {
+    health.stop();
+    throw error;
+  });
   return {
     address: listening.address,
     close: async (withinMs) => {
@@ -138,7 +142,7 @@ interface Health {
 }
 
 /** The standard health service. Whatever asks it goes elsewhere while no leader with a quorum stands behind this member. */
-function addHealth(server: WireServer, service: Service): Health {
+function addHealth(server: WireServer, service: Service, time: Time): Health {
   // The first stands for the member as a whole.
   const names = ['', ...Object.keys(services).map((name) => `rollcall.v1.${name}`)];
   const implementation = new HealthImplementation();
@@ -154,14 +158,12 @@ function addHealth(server: WireServer, service: Service): Health {
   };
   show();
   implementation.addToServer(registryOf(server));
-  const polling = setInterval(show, POLL_MS);
-  polling.unref();
   return {
     leave: () => {
       isLeaving = true;
       show();
     },
-    stop: () => clearInterval(polling),
+    stop: time.every(POLL_MS, show),
   };
 }
 

@@ -9,7 +9,7 @@ import { Pulse } from '../../api/pulse.js';
 import { Rolls } from '../../api/rolls.js';
 import type { DoorContext, DoorMetrics } from '../../server/door.js';
 import { isRollcallError, RollcallError } from '../../types/errors.js';
-import { systemPorts } from '../ports.js';
+import { portsOf } from '../ports.js';
 import { Waiters } from '../web/bounds.js';
 import { sendJson } from './answer.js';
 import { problem } from './problem.js';
@@ -30,13 +30,14 @@ export interface HttpApi {
 export function createApi(door: Omit<DoorContext, 'listen'>): HttpApi {
   const { service, metrics, logger, tls, examiner } = door;
   const fault = faultsTo(logger);
-  const context = { service, fault, ports: systemPorts, pulse: new Pulse(systemPorts) };
+  const ports = portsOf(door.time);
+  const context = { service, fault, ports, pulse: new Pulse(ports) };
   const rolls = new Rolls(context);
   const kept = new KeptRegistrations(context);
   const { access, connections } = service;
-  const given = { ports: systemPorts, pulse: context.pulse, access };
+  const given = { ports, pulse: context.pulse, access };
   const streams = { ...given, waiters: new Waiters(), unread: connections.unread };
-  const member = { service, ports: systemPorts, tls, examiner };
+  const member = { service, ports, tls, examiner };
   const parts = { context, rolls, kept, streams, member };
   const routes = new Hono<Exchange>();
   routes.onError((error, c) => problem(c, isRollcallError(error) ? error : fault(error)));

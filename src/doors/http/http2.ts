@@ -19,6 +19,7 @@ import {
   HTTP_STREAMS_MEGABYTES_MAX,
   HTTP_UNREAD_MS_MAX,
 } from '../../types/limits.js';
+import type { Clock, Time } from '../../types/ports.js';
 import { Beginnings } from '../beginnings.js';
 import type { Reader, Unread } from '../unread.js';
 
@@ -28,12 +29,15 @@ export class Http2 {
   readonly #answer: Answer;
   readonly #unread: Unread;
   readonly #server: Http2Server;
-  readonly #beginnings = new Beginnings();
+  readonly #time: Time;
+  readonly #beginnings: Beginnings;
   readonly #open = new Map<ServerHttp2Session, SharedConnection>();
 
-  constructor(answer: Answer, unread: Unread) {
+  constructor(answer: Answer, unread: Unread, time: Time) {
     this.#answer = answer;
     this.#unread = unread;
+    this.#time = time;
+    this.#beginnings = new Beginnings(time);
     this.#server = createServer(
       {
         maxSessionMemory: HTTP_STREAMS_MEGABYTES_MAX,
@@ -48,7 +52,7 @@ export class Http2 {
     // By HTTP/1.1 whoever says no more may still read. Here he could not say that he has: he is gone.
     socket.allowHalfOpen = false;
     this.#server.once('session', (session) => {
-      this.#open.set(session, new SharedConnection(session, socket));
+      this.#open.set(session, new SharedConnection(session, socket, this.#time));
       socket.once('close', () => this.#open.delete(session));
     });
     this.#server.emit('connection', socket);
@@ -116,13 +120,15 @@ class SharedConnection implements Reader {
   readonly socket: Socket;
   readonly #session: ServerHttp2Session;
   readonly #streams = new Set<ServerHttp2Stream>();
+  readonly #clock: Clock;
   readonly #idle: NodeJS.Timeout;
   /** When the second began in which so many requests were taken back. */
   #secondMs = 0;
   #takenBackThen = 0;
 
-  constructor(session: ServerHttp2Session, socket: Socket) {
+  constructor(session: ServerHttp2Session, socket: Socket, clock: Clock) {
     this.#session = session;
+    this.#clock = clock;
     this.socket = socket;
     this.#idle = setTimeout(() => this.#leave(), HTTP_UNREAD_MS_MAX);
     socket.once('close', () => clearTimeout(this.#idle));
@@ -155,7 +161,7 @@ class SharedConnection implements Reader {
 
   /** Each costs the member more than its client: nobody has a reason to take back more in a second than he may have open. */
   #takenBack(): void {
-    const nowMs = performance.now();
+    const nowMs = this.#clock.nowMs();
     if (nowMs - this.#secondMs > 1_000) {
       this.#secondMs = nowMs;
       this.#takenBackThen = 0;

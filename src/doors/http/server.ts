@@ -10,6 +10,7 @@ import { SERVICES_ROOT } from '../../codec/instance.js';
 import { plainText } from '../../rpc/failure.js';
 import type { DoorContext, OpenDoor } from '../../server/door.js';
 import type { Service } from '../../server/service.js';
+import { startTimer } from '../../time/waiting.js';
 import { formatHostPort, parseHostPort } from '../../types/address.js';
 import { invalid, isRollcallError, RollcallError } from '../../types/errors.js';
 import {
@@ -17,10 +18,10 @@ import {
   HTTP_REQUEST_MS_MAX,
   HTTP_UNREAD_MS_MAX,
 } from '../../types/limits.js';
+import type { Time } from '../../types/ports.js';
 import { SharedCount } from '../../types/shares.js';
 import { Entrance, type Guest } from '../entrance.js';
 import { full } from '../listening.js';
-import { systemPorts } from '../ports.js';
 import { Unread } from '../unread.js';
 import { oneByOne, Turns } from '../web/bounds.js';
 import { createApi } from './api.js';
@@ -50,10 +51,10 @@ export async function openHttpDoor(context: DoorContext): Promise<OpenDoor> {
     requestTimeout: HTTP_REQUEST_MS_MAX,
     connectionsCheckingInterval: CHECK_MS,
   };
-  const unread = new Unread(context.service.connections.unread);
+  const unread = new Unread(context.service.connections.unread, context.time);
   const server = createServer(timeouts, oneByOne(answer, unread));
   server.timeout = HTTP_UNREAD_MS_MAX;
-  const http2 = new Http2(answer, unread);
+  const http2 = new Http2(answer, unread, context.time);
   const entrance = letIn({ server, http2 }, context, room);
   const address = await listen(server, context.listen);
   return {
@@ -61,7 +62,7 @@ export async function openHttpDoor(context: DoorContext): Promise<OpenDoor> {
     close: (withinMs) => {
       entrance.close();
       endWaiting();
-      return close({ server, http2 }, withinMs);
+      return close({ server, http2 }, withinMs, context.time);
     },
   };
 }
@@ -85,10 +86,14 @@ interface Speakers {
 }
 
 /** HTTP is spoken on each connection once it is known whether it has TLS, and which HTTP its client wants. */
-function letIn({ server, http2 }: Speakers, { tls, logger }: DoorContext, room: Room): Entrance {
+function letIn(
+  { server, http2 }: Speakers,
+  { tls, logger, time }: DoorContext,
+  room: Room,
+): Entrance {
   const [speak] = server.listeners('connection');
   const entrance = new Entrance({
-    ...{ tls, logger, protocols: ['h2', 'http/1.1'] },
+    ...{ tls, logger, time, protocols: ['h2', 'http/1.1'] },
     welcome: (guest) => {
       const { socket } = guest;
       if (!(socket instanceof TLSSocket)) plain.add(socket);
@@ -144,7 +149,7 @@ export function createRoutes(
     return isBrowser ? c.body(null, 302, { location: 'ui/' }) : c.text(guide(c));
   });
   const visitors = new Visitors(context);
-  const turns = new Turns(systemPorts, service.connections.unread);
+  const turns = new Turns(context.time, service.connections.unread);
   const bodies = new SharedCount(HTTP_BODIES_BYTES_MAX);
   app.use((c, next) => {
     c.set('turns', turns);
@@ -242,14 +247,14 @@ async function listen(server: Server, at: string): Promise<string> {
 }
 
 /** Requests under way may finish; whoever is still there after the time given is cut off. */
-async function close({ server, http2 }: Speakers, withinMs: number): Promise<void> {
+async function close({ server, http2 }: Speakers, withinMs: number, time: Time): Promise<void> {
   const closed = new Promise<void>((resolve) => server.close(() => resolve()));
   server.closeIdleConnections();
   http2.close();
-  const timer = setTimeout(() => {
+  const cancel = startTimer(time, withinMs, () => {
     server.closeAllConnections();
     http2.cut();
-  }, withinMs);
+  });
   await closed;
-  clearTimeout(timer);
+  cancel();
 }

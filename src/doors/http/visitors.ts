@@ -12,7 +12,6 @@ import { formatHostPort, hostOf, isLoopback, plainAddress } from '../../types/ad
 import { RollcallError } from '../../types/errors.js';
 import type { SharedCount } from '../../types/shares.js';
 import { isFromThisMachine } from '../listening.js';
-import { systemPorts } from '../ports.js';
 import type { Turns } from '../web/bounds.js';
 
 export interface Visitor {
@@ -43,12 +42,12 @@ export class Visitors {
   readonly #bearers: Bearers;
   readonly #service: Service;
 
-  constructor(terms: Pick<DoorContext, 'service' | 'metrics' | 'logger' | 'ownerHash'>) {
-    const { service, metrics, logger, ownerHash } = terms;
+  constructor(terms: Pick<DoorContext, 'service' | 'metrics' | 'logger' | 'ownerHash' | 'time'>) {
+    const { service, metrics, logger, ownerHash, time } = terms;
     const { access } = service;
     this.#service = service;
     const member = service.status().self.name;
-    this.#bearers = new Bearers({ member, access, ownerHash, metrics, logger, ports: systemPorts });
+    this.#bearers = new Bearers({ member, access, ownerHash, metrics, logger, ports: time });
   }
 
   /** `proven`: by a certificate. `shown`: his token, as a header has it. UNAUTHENTICATED: that is worth nothing. */

@@ -9,6 +9,7 @@ import { plainText } from '../../rpc/failure.js';
 import type { Outgoing } from '../../rpc/shapes.js';
 import type { Service } from '../../server/service.js';
 import type { ErrorCode, RollcallError } from '../../types/errors.js';
+import type { Time } from '../../types/ports.js';
 
 /** One request of a guest. */
 export interface Asked {
@@ -35,6 +36,7 @@ export interface Answer {
 
 /** What a door answers from. */
 export interface Backing {
+  readonly time: Time;
   readonly service: Service;
   readonly rolls: Rolls;
   readonly kept: KeptRegistrations;

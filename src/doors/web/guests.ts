@@ -28,9 +28,10 @@ import {
   HTTP_PACKED_BYTES_MIN,
   HTTP_UNREAD_MS_MAX,
 } from '../../types/limits.js';
+import type { Time } from '../../types/ports.js';
 import { SharedCount } from '../../types/shares.js';
 import { type Client, full, isFromThisMachine, listenForClients } from '../listening.js';
-import { systemPorts } from '../ports.js';
+import { portsOf } from '../ports.js';
 import { Unread } from '../unread.js';
 import { oneByOne, readBody, Turns, Waiters } from './bounds.js';
 import type { Answer, Asked, Backing, GuestApi, GuestRoute } from './guest-api.js';
@@ -51,7 +52,7 @@ const CLOSING_LOOK_MS = 20;
 
 export async function openGuestDoor(context: DoorContext, api: GuestApi): Promise<OpenDoor> {
   const desk = new Desk(context, api);
-  const unread = new Unread(context.service.connections.unread);
+  const unread = new Unread(context.service.connections.unread, context.time);
   const answer = getRequestListener(desk.app.fetch, { overrideGlobalObjects: false });
   const server = createServer(TIMEOUTS, oneByOne(answer, unread));
   server.timeout = HTTP_UNREAD_MS_MAX;
@@ -73,7 +74,7 @@ export async function openGuestDoor(context: DoorContext, api: GuestApi): Promis
       listening.close();
       end?.();
       desk.close();
-      await close(server, desk.clients, withinMs);
+      await close(server, desk.clients, { time: context.time, withinMs });
     },
   };
 }
@@ -82,12 +83,12 @@ export async function openGuestDoor(context: DoorContext, api: GuestApi): Promis
 async function close(
   server: Server,
   open: ReadonlyMap<Socket, unknown>,
-  withinMs: number,
+  { time, withinMs }: { readonly time: Time; readonly withinMs: number },
 ): Promise<void> {
-  const untilMs = systemPorts.nowMs() + withinMs;
-  while (open.size > 0 && systemPorts.nowMs() < untilMs) {
+  const untilMs = time.nowMs() + withinMs;
+  while (open.size > 0 && time.nowMs() < untilMs) {
     server.closeIdleConnections();
-    await new Promise<void>((resolve) => void systemPorts.after(CLOSING_LOOK_MS, resolve));
+    await new Promise<void>((resolve) => void time.after(CLOSING_LOOK_MS, resolve));
   }
   for (const socket of open.keys()) socket.destroy();
   // It ends its own timer.
@@ -112,8 +113,8 @@ class Desk {
   readonly #closing = new AbortController();
 
   constructor(context: DoorContext, api: GuestApi) {
-    const { service, metrics, logger, ownerHash } = context;
-    const [ports, member] = [systemPorts, service.status().self.name];
+    const { service, metrics, logger, ownerHash, time } = context;
+    const [ports, member] = [portsOf(time), service.status().self.name];
     const fault = faultsTo(logger);
     const given = { service, fault, ports, pulse: new Pulse(ports) };
     this.#context = context;
@@ -123,7 +124,7 @@ class Desk {
     });
     const kept = new KeptRegistrations({ ...given, namespace: context.choices?.namespace });
     this.backing = {
-      ...{ service, rolls: new Rolls(given), kept },
+      ...{ service, time, rolls: new Rolls(given), kept },
       run: (operation, message, party) =>
         converse(given, { party, timeoutMs: 0 }, (talk) => talk.run(operation, message)),
     };
@@ -145,12 +146,12 @@ class Desk {
 
   /** Counted as all requests are, but for those that wait for changes: how long they take says nothing. */
   #answering(route: GuestRoute): Handler<Exchange> {
-    const { metrics } = this.#context;
+    const { metrics, time } = this.#context;
     const name = `${this.#api.name}/${route.verb} ${route.path}`;
     return async (c) => {
-      const startedMs = systemPorts.nowMs();
+      const startedMs = time.nowMs();
       const count = (code: string) =>
-        metrics.request(name, code, (systemPorts.nowMs() - startedMs) / 1_000);
+        metrics.request(name, code, (time.nowMs() - startedMs) / 1_000);
       let hasWaited = false;
       try {
         const asked = await this.#askedIn(c, () => {

@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import type { DoorContext, OpenDoor } from '../../server/door.js';
 import { formatHostPort, plainAddress } from '../../types/address.js';
 import { type Client, listenForClients } from '../listening.js';
-import { systemPorts } from '../ports.js';
+import { portsOf } from '../ports.js';
 import { Unread } from '../unread.js';
 import type { Wire } from './connection.js';
 import { ZooKeeperDoor } from './door.js';
@@ -16,8 +16,8 @@ import { ZooKeeperDoor } from './door.js';
 const LINGER_MS = 1_000;
 
 export async function openZooKeeperDoor(context: DoorContext): Promise<OpenDoor> {
-  const door = new ZooKeeperDoor({ ...context, ports: systemPorts });
-  const unread = new Unread(context.service.connections.unread);
+  const door = new ZooKeeperDoor({ ...context, ports: portsOf(context.time) });
+  const unread = new Unread(context.service.connections.unread, context.time);
   const listening = await listenForClients(context, {
     name: 'zookeeper',
     // Its clients understand no reason that comes before their session; the log has it.

@@ -4,7 +4,6 @@ import { setImmediate as pause } from 'node:timers/promises';
 import { expectedOf } from '../../codec/balancing-fields.js';
 import { decodeInstance, SERVICES_ROOT } from '../../codec/instance.js';
 import { decodeSettings } from '../../codec/settings.js';
-import { systemTime } from '../../time/system.js';
 import type { PeerTraffic } from '../../transport/transport.js';
 import type { NodePage } from '../../tree/reading.js';
 import type { Tree } from '../../tree/tree.js';
@@ -16,6 +15,7 @@ import { quorumSize } from '../../types/membership.js';
 import { rootAbove } from '../../types/namespace.js';
 import type { TreeNode } from '../../types/node.js';
 import { nameOf, ROOT } from '../../types/path.js';
+import type { Clock } from '../../types/ports.js';
 import { countCallers } from '../clients/callers.js';
 import type { Calls } from '../clients/calls.js';
 import type { Connections, Traffic } from '../connections.js';
@@ -101,6 +101,7 @@ function figuresOf({ clients, entrance, rounds, forwarding, leading, integrity }
 /** Reads it from where it is known, which costs nothing between scrapes. `peers`: where there is a network. */
 export function createReader(
   member: Member,
+  clock: Clock,
   peers: () => readonly PeerTraffic[] = () => [],
 ): () => Promise<Reading> {
   return async () => {
@@ -126,7 +127,7 @@ export function createReader(
       ...counts,
       departures: core.parts.recent.departures.all(counts.instances.map(({ service }) => service)),
       calls: callsBy(core.parts.clients.calls),
-      callers: countCallers(core.parts.clients.connections, systemTime.nowMs()),
+      callers: countCallers(core.parts.clients.connections, clock.nowMs()),
       failuresSurvived: failuresSurvived(member),
       membersMissing: member.members().filter((one) => !takesPart(one)).length,
       connections: { current, limit, opened, refused, ...connections.traffic() },

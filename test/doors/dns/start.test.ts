@@ -2,8 +2,9 @@
 import { decode, encode } from 'dns-packet';
 import { expect, test } from 'vitest';
 import { DnsDoor } from '../../../src/doors/dns/door.js';
-import { systemPorts } from '../../../src/doors/ports.js';
+import { portsOf } from '../../../src/doors/ports.js';
 import type { Delivery, Sink } from '../../../src/server/service.js';
+import { systemTime } from '../../../src/time/system.js';
 import { DNS_WAITING_MAX } from '../../../src/types/limits.js';
 import { memberWith } from '../member.js';
 import { question } from './ask.js';
@@ -20,7 +21,7 @@ function newcomer() {
   const door = new DnsDoor({
     ...context,
     service: { ...context.service, attach },
-    ports: systemPorts,
+    ports: portsOf(systemTime),
   });
   const ask = async (name: string) => {
     const asker = door.askers.receive('127.0.0.1', 0);

@@ -1,6 +1,7 @@
 /** Goal: a list of thousands holds up nobody else at a member, and is right wherever it is cut. */
 import { expect, test } from 'vitest';
 import { writeAll } from '../../../src/doors/eureka/applications.js';
+import { systemTime } from '../../../src/time/system.js';
 import { instance } from '../../support/instance.js';
 
 const COUNTS = { a: 250, b: 100, c: 0, B: 1, d: 749 };
@@ -21,7 +22,9 @@ test('a long list is written in pieces, between which others have their turn', a
     if (!isOver) setImmediate(turn);
   };
   setImmediate(turn);
-  const text = (await writeAll({ services, splits: new Map(), changed: 7 }, 'json')).toString();
+  const text = (
+    await writeAll({ services, splits: new Map(), changed: 7 }, 'json', systemTime)
+  ).toString();
   isOver = true;
   expect(turns).toBeGreaterThanOrEqual(10);
   const { application, ...marks } = JSON.parse(text).applications;

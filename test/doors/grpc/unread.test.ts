@@ -9,8 +9,9 @@ import { TREE } from '../../../src/api/tree.js';
 import { unaryHandlers } from '../../../src/doors/grpc/anonymous.js';
 import { createContext } from '../../../src/doors/grpc/context.js';
 import { SessionStream } from '../../../src/doors/grpc/stream.js';
-import { systemPorts } from '../../../src/doors/ports.js';
+import { portsOf } from '../../../src/doors/ports.js';
 import { codec } from '../../../src/rpc/definitions.js';
+import { systemTime } from '../../../src/time/system.js';
 import { eventually, Harness, SILENT } from './harness.js';
 
 let harness: Harness;
@@ -55,7 +56,7 @@ it('is sent away before its refusals fill the memory, however few frames they ca
   const call = new UnreadCall();
   const ends: unknown[] = [];
   call.on('error', (end) => ends.push(end));
-  const context = createContext({ service, metrics, logger: SILENT, ports: systemPorts });
+  const context = createContext({ service, metrics, logger: SILENT, ports: portsOf(systemTime) });
   new SessionStream(context, call as never);
   const frame = frameOf(10_000);
   for (let i = 0; i < 30 && ends.length === 0; i++) call.emit('data', frame);
@@ -65,7 +66,7 @@ it('is sent away before its refusals fill the memory, however few frames they ca
 
 it('costs nothing more once it has gone: no answer is made for a call that is over', async () => {
   const { service, metrics } = harness.member;
-  const context = createContext({ service, metrics, logger: SILENT, ports: systemPorts });
+  const context = createContext({ service, metrics, logger: SILENT, ports: portsOf(systemTime) });
   let made = 0;
   const answer: typeof TREE.Get.answer = (...answered) => {
     made++;

@@ -3,12 +3,14 @@
  * to, which no real connection can be held to; the member behind them is real.
  */
 import { EventEmitter } from 'node:events';
+import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { createContext } from '../../../src/doors/grpc/context.js';
 import { subscribe } from '../../../src/doors/grpc/subscription.js';
-import { systemPorts } from '../../../src/doors/ports.js';
+import { portsOf } from '../../../src/doors/ports.js';
 import type { SubscribeResponse } from '../../../src/gen/index.js';
 import { codec, services } from '../../../src/rpc/definitions.js';
+import { systemTime } from '../../../src/time/system.js';
 import { SNAPSHOTS_AT_ONCE_MAX, SUBSCRIPTIONS_WAITING_MAX } from '../../../src/types/limits.js';
 import { eventually, Harness, SILENT } from './harness.js';
 
@@ -24,7 +26,7 @@ class HeldCall extends EventEmitter {
   readonly messages: SubscribeResponse[] = [];
   /** Instances of snapshots. */
   shown = 0;
-  readonly errors: { readonly details: string }[] = [];
+  readonly errors: { readonly code: status; readonly details: string }[] = [];
   #untaken: (() => void)[] = [];
 
   constructor(service: string) {
@@ -64,7 +66,10 @@ class HeldCall extends EventEmitter {
 
 function contextWith(waiting: { total: number }) {
   const { service, metrics } = harness.member;
-  return { ...createContext({ service, metrics, logger: SILENT, ports: systemPorts }), waiting };
+  return {
+    ...createContext({ service, metrics, logger: SILENT, ports: portsOf(systemTime) }),
+    waiting,
+  };
 }
 
 /** Its tag alone is more than a connection may owe. */
@@ -109,7 +114,10 @@ it('who has no changes to give up is sent away, and leaves nothing behind', asyn
   const call = new HeldCall('w2');
   expect(subscribe(contextWith(waiting) as never, call as never)).toBeUndefined();
   await eventually(() => call.errors.length === 1);
-  expect(call.errors[0]!.details).toMatch('slow subscribers');
+  expect(call.errors[0]!.code).toBe(status.RESOURCE_EXHAUSTED);
+  expect(call.errors[0]!.details).toMatchInlineSnapshot(
+    `"this member holds too much data for slow subscribers"`,
+  );
   await eventually(() => waiting.total === SUBSCRIPTIONS_WAITING_MAX);
 });
 

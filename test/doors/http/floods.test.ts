@@ -5,8 +5,8 @@ import { connect, type Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { instancesBytes } from '../../../src/doors/http/routes/instance-text.js';
-import { systemPorts } from '../../../src/doors/ports.js';
 import { readBody, Turns } from '../../../src/doors/web/bounds.js';
+import { systemTime } from '../../../src/time/system.js';
 import {
   HTTP_BODIES_BYTES_MAX,
   HTTP_CONNECTIONS_MAX,
@@ -93,13 +93,13 @@ test('what a client does not read is counted as that of all others, and too much
 
 test('a list is written once for all who ask for it at the same time', async () => {
   const instances = Array.from({ length: 300 }, (_, i) => instance({ id: `i${i}` }));
-  const [first, second] = [0, 1].map(() => instancesBytes(instances, systemPorts));
+  const [first, second] = [0, 1].map(() => instancesBytes(instances, systemTime));
   expect(await second).toBe(await first);
   expect(JSON.parse(`[${await first}]`)).toHaveLength(300);
 });
 
 test('others have their turn between two long answers', async () => {
-  const turns = new Turns(systemPorts, { share: 1 });
+  const turns = new Turns(systemTime, { share: 1 });
   const order: string[] = [];
   setImmediate(() => setImmediate(() => order.push('other')));
   const long = ['first', 'second'].map((name) => turns.next(1).then(() => order.push(name)));

@@ -316,3 +316,17 @@ export function purityProblems(path: string, source: string): string[] {
       ),
     );
 }
+
+const SYSTEM_CLOCK = /\b(systemTime|ownTimers|performance|hrtime)\b|\bDate\.now\b|\bnew Date\(\)/;
+
+/** Protocol adapters take the clock from their `DoorContext`, so that tests can control it. */
+export function clockProblems(path: string, source: string): string[] {
+  if (!/^(doors|api)\//.test(path)) return [];
+  return codeOnly(source)
+    .split('\n')
+    .flatMap((line, i) =>
+      SYSTEM_CLOCK.test(line)
+        ? `src/${path}:${i + 1}: an adapter may not use the system clock`
+        : [],
+    );
+}

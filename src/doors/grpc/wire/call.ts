@@ -12,8 +12,8 @@ import {
 } from 'node:http2';
 import { status } from '@grpc/grpc-js';
 import type { Method } from '../../../rpc/shapes.js';
-import { TIMER_MS_MAX } from '../../../time/system.js';
 import { STRANGER_REQUEST_MS_MAX } from '../../../types/limits.js';
+import type { Cancel, Time } from '../../../types/ports.js';
 import { roomOf, type UnsentRoom } from './unsent-room.js';
 
 /** As service definitions have it. */
@@ -54,6 +54,7 @@ export interface CallConnection {
 }
 
 export interface CallTerms {
+  readonly time: Time;
   /** Of one request. */
   readonly messageBytesMax: number;
   /** What is said of a fault of this program. */
@@ -102,7 +103,7 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
   readonly #reader: MessageReader;
   readonly #room: UnsentRoom;
   #deadline = Number.POSITIVE_INFINITY;
-  #timer: NodeJS.Timeout | undefined;
+  #cancelDeadline: Cancel | undefined;
   /** For a request of somebody who is not known yet. */
   #patience: NodeJS.Timeout | undefined;
   #answerHeaders: OutgoingHttpHeaders = HEADERS;
@@ -254,13 +255,9 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     if (timeout === undefined)
       return { code: status.INTERNAL, details: `invalid grpc-timeout: ${header}` };
     if (timeout === Number.POSITIVE_INFINITY) return undefined;
-    this.#deadline = Date.now() + timeout;
-    this.#timer = setTimeout(
-      () => {
-        this.#finish(LATE_ANSWER);
-      },
-      Math.min(timeout, TIMER_MS_MAX),
-    );
+    const { time } = this.connection.terms;
+    this.#deadline = time.wallMs() + timeout;
+    this.#cancelDeadline = time.after(timeout, () => this.#finish(LATE_ANSWER));
     return undefined;
   }
 
@@ -341,7 +338,7 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
   #finish(ended: WireStatus): void {
     if (this.isOver) return;
     this.#status = ended;
-    clearTimeout(this.#timer);
+    this.#cancelDeadline?.();
     const trailers = trailersOf(ended);
     if (this.#messages === 0) {
       this.#stream.respond({ ...HEADERS, ...trailers }, { endStream: true });
@@ -358,7 +355,7 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     if (this.#isOver) return;
     this.#isOver = true;
     this.#wasLost = this.connection.isLost;
-    clearTimeout(this.#timer);
+    this.#cancelDeadline?.();
     clearTimeout(this.#patience);
     this.#keep(0);
     if (this.#owedBytes > 0) this.#room.taken(this.#owedBytes);

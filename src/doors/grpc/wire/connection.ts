@@ -256,16 +256,17 @@ export interface WireTerms extends ConnectionTerms {
 export class WireServer {
   readonly #terms: WireTerms;
   readonly #routes = new Map<string, Route>();
-  readonly #shared: Shared = {
-    routes: this.#routes,
-    beginnings: new Beginnings(),
-    unknown: { calls: 0, bytes: 0 },
-  };
+  readonly #shared: Shared;
   readonly #connections = new Set<Connection>();
   #onEmpty: () => void = () => {};
 
   constructor(terms: WireTerms) {
     this.#terms = terms;
+    this.#shared = {
+      routes: this.#routes,
+      unknown: { calls: 0, bytes: 0 },
+      beginnings: new Beginnings(terms.time),
+    };
   }
 
   /** Methods and handlers by the same names. */

@@ -2,7 +2,8 @@
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { createApi } from '../../../../src/doors/http/api.js';
 import { Makings, type Wanted } from '../../../../src/doors/http/page/makings.js';
-import { systemPorts } from '../../../../src/doors/ports.js';
+import { portsOf } from '../../../../src/doors/ports.js';
+import { systemTime } from '../../../../src/time/system.js';
 import { PAGE_MAKINGS_MAX } from '../../../../src/types/limits.js';
 import { PATIENCE_MS } from '../../../support/patience.js';
 import { memberWith } from '../../member.js';
@@ -18,7 +19,7 @@ test('who asks while a view is made, for however long, gets that one', async () 
   const { service } = member.harness.member;
   const { parts, close } = createApi({ ...memberWith({}), service });
   let laterMs = 0;
-  const ports = { ...systemPorts, nowMs: () => systemPorts.nowMs() + laterMs };
+  const ports = { ...portsOf(systemTime), nowMs: () => systemTime.nowMs() + laterMs };
   const makings = new Makings({ ...parts, context: { ...parts.context, ports } });
   const looker = { party: { identities: [], namespace: '' }, isHere: true };
   const wanted: Wanted = { name: 'services', query: {}, looker, holder: 'ip:10.0.0.1' };
@@ -42,7 +43,7 @@ test('a page is told what somebody else has asked for before it', async () => {
     timers.add(run);
     return () => void timers.delete(run);
   };
-  const ports = { ...systemPorts, nowMs: () => nowMs, after };
+  const ports = { ...portsOf(systemTime), nowMs: () => nowMs, after };
   const makings = new Makings({ ...parts, context: { ...parts.context, ports } });
   const looker = { party: { identities: [], namespace: '' }, isHere: true };
   const wanted: Wanted = { name: 'services', query: {}, looker, holder: 'ip:10.0.0.1' };
