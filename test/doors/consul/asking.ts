@@ -3,6 +3,7 @@
 import { type Client, connect } from '../../../src/client/index.js';
 import { openConsulDoor } from '../../../src/doors/consul/server.js';
 import type { DoorOpener } from '../../../src/server/door.js';
+import type { Time } from '../../../src/types/ports.js';
 import { Harness } from '../grpc/harness.js';
 
 export interface Said {
@@ -30,12 +31,14 @@ export class ConsulHarness {
   static async start({
     clientAddress = '127.0.0.1:2',
     checks,
+    time,
   }: {
     readonly clientAddress?: string;
     readonly checks?: string;
+    readonly time?: Time;
   } = {}): Promise<ConsulHarness> {
     const open: DoorOpener = (context) => openConsulDoor({ ...context, choices: { checks } });
-    return new ConsulHarness(await Harness.start({ further: [open], clientAddress }));
+    return new ConsulHarness(await Harness.start({ further: [open], clientAddress, time }));
   }
 
   async stop(): Promise<void> {

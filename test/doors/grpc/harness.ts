@@ -9,6 +9,8 @@ import { codec, ERROR_TRAILER, services } from '../../../src/rpc/definitions.js'
 import type { Method, Outgoing } from '../../../src/rpc/shapes.js';
 import type { DoorOpener } from '../../../src/server/door.js';
 import { type RunningMember, startMember } from '../../../src/server/main.js';
+import type { Time } from '../../../src/types/ports.js';
+import { FastForwardClock } from '../../support/fast-forward-clock.js';
 import { PATIENCE_MS } from '../../support/patience.js';
 
 export const SILENT = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
@@ -18,12 +20,14 @@ export class Harness {
   readonly address: string;
   readonly client: Client;
   readonly #directory: string;
+  readonly #time: Time | undefined;
 
-  private constructor(member: RunningMember, directory: string) {
+  private constructor(member: RunningMember, directory: string, time: Time | undefined) {
     this.member = member;
     this.address = member.doors[0]!.address;
     this.client = new Client(this.address, credentials.createInsecure());
     this.#directory = directory;
+    this.#time = time;
   }
 
   static async start(
@@ -33,6 +37,8 @@ export class Harness {
       readonly further?: readonly DoorOpener[];
       /** Where it tells others that clients reach it. */
       readonly clientAddress?: string;
+      /** Defaults to the system clock. */
+      readonly time?: Time | undefined;
     } = {},
   ): Promise<Harness> {
     const directory = await mkdtemp(join(tmpdir(), 'rollcall-grpc-'));
@@ -44,14 +50,18 @@ export class Harness {
       clientAddress: options.clientAddress ?? '127.0.0.1:2',
       httpAddress: '127.0.0.1:3',
       logger: SILENT,
+      time: options.time,
       doors: [
         { listen: '127.0.0.1:0', open: (context) => openGrpcDoor(context, options.keepalive) },
         ...(options.further ?? []).map((open) => ({ listen: '127.0.0.1:0', open })),
       ],
       ...(options.maxConnections === undefined ? {} : { maxConnections: options.maxConnections }),
     });
-    const harness = new Harness(member, directory);
-    await eventually(() => harness.member.service.status().hasQuorum);
+    const harness = new Harness(member, directory, options.time);
+    await skippingWaits(
+      options.time,
+      eventually(() => member.service.status().hasQuorum),
+    );
     return harness;
   }
 
@@ -66,7 +76,7 @@ export class Harness {
 
   async stop(): Promise<void> {
     this.client.close();
-    await this.member.close();
+    await skippingWaits(this.#time, this.member.close());
     await rm(this.#directory, { recursive: true });
   }
 
@@ -105,6 +115,11 @@ export class Harness {
     );
     return new Talk(call as never);
   }
+}
+
+/** With a clock that can skip ahead, the election at the start and the shutdown take no time. */
+function skippingWaits(time: Time | undefined, work: Promise<void>): Promise<void> {
+  return time instanceof FastForwardClock ? time.advanceUntil(work) : work;
 }
 
 type Headers = Readonly<Record<string, string>>;

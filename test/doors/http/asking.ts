@@ -1,5 +1,6 @@
 /** A member with its HTTP door, asked as a program would that knows no types. */
 import { openHttpDoor } from '../../../src/doors/http/server.js';
+import type { Time } from '../../../src/types/ports.js';
 import { Harness } from '../grpc/harness.js';
 
 export interface Answer {
@@ -18,8 +19,8 @@ export class HttpHarness {
     this.base = `http://${harness.member.doors[1]!.address}`;
   }
 
-  static async start(): Promise<HttpHarness> {
-    return new HttpHarness(await Harness.start({ further: [openHttpDoor] }));
+  static async start({ time }: { readonly time?: Time } = {}): Promise<HttpHarness> {
+    return new HttpHarness(await Harness.start({ further: [openHttpDoor], time }));
   }
 
   stop(): Promise<void> {

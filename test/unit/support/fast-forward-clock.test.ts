@@ -1,0 +1,34 @@
+import { expect, test } from 'vitest';
+import { FastForwardClock } from '../../support/fast-forward-clock.js';
+
+const HOUR_MS = 3_600_000;
+
+test('advance fires due timers in order, and skips cancelled and later ones', async () => {
+  const time = new FastForwardClock();
+  const fired: string[] = [];
+  time.after(5 * HOUR_MS, () => fired.push('later'));
+  time.after(3 * HOUR_MS, () => fired.push('once'));
+  time.after(HOUR_MS, () => fired.push('cancelled'))();
+  const cancel = time.every(2 * HOUR_MS, () => fired.push('repeating'));
+  await time.advance(4.5 * HOUR_MS);
+  cancel();
+  expect(fired).toEqual(['repeating', 'once', 'repeating']);
+});
+
+test('advance moves monotonic and wall time', async () => {
+  const time = new FastForwardClock();
+  const [nowMs, wallMs] = [time.nowMs(), time.wallMs()];
+  await time.advance(HOUR_MS);
+  expect(time.nowMs()).toBeGreaterThanOrEqual(nowMs + HOUR_MS);
+  expect(time.wallMs()).toBeGreaterThanOrEqual(wallMs + HOUR_MS);
+});
+
+test('timers still fire with the system clock after advance', async () => {
+  const time = new FastForwardClock();
+  let hasFired = false;
+  time.after(HOUR_MS, () => {
+    hasFired = true;
+  });
+  await time.advance(HOUR_MS - 1);
+  await expect.poll(() => hasFired).toBe(true);
+});
