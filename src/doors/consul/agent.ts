@@ -84,7 +84,8 @@ function again(
   const isChecked = own.ttlMs !== undefined && ownOf(said)!.ttlMs !== undefined;
   const isDown = maintenance !== undefined || (isChecked && before!.state === 'DOWN');
   const state = isDown ? 'DOWN' : isChecked ? 'UP' : said.state;
-  return { ...withOwn(said, { maintenance }), state };
+  const passing = ownOf(said)!.passing?.map((_, i) => own.passing?.[i] ?? state === 'UP');
+  return { ...withOwn(said, { maintenance, passing }), state };
 }
 
 /** Programs that register others say the same again and again: what changes nothing must wake nobody. */
@@ -140,7 +141,7 @@ async function deregister(asked: Asked, backing: Backing): Promise<Answer> {
 }
 
 /** "service:web-1", and "service:web-1:2" where a service has several. */
-const CHECK_ID = /^service:(.+?)(?::\d+)?$/;
+const CHECK_ID = /^service:(.+?)(?::(\d+))?$/;
 
 /** What he may mean by that, the likeliest first: an id may end in a number, too. */
 function idsIn(checkId: string, address: string): string[] {
@@ -151,9 +152,13 @@ function idsIn(checkId: string, address: string): string[] {
 async function checked(asked: Asked, backing: Backing, isAlive: boolean): Promise<Answer> {
   const checkId = asked.names.id!;
   const ids = idsIn(checkId, asked.address);
+  const reportFor = ({ id }: { readonly id: string }): Report => {
+    const check = id === ids[0] ? undefined : Number(CHECK_ID.exec(checkId)?.[2]);
+    return { check, isAlive };
+  };
   const own = await ownInstances(asked, backing);
   const instance = own.find(({ id }) => ids.includes(id));
-  if (instance !== undefined && (await isRenewed(asked, backing, { instance, isAlive })))
+  if (instance && (await isRenewed(asked, backing, { instance, report: reportFor(instance) })))
     return DONE;
   const known = ids.map((id) => registeredAt(backing).get(keyOf(asked, id))).find(Boolean);
   // Programs that hear this register again.
@@ -162,20 +167,43 @@ async function checked(asked: Asked, backing: Backing, isAlive: boolean): Promis
       'NO_INSTANCE',
       `Unknown check "${checkId}": register its service again`,
     );
-  const state = stateNumber(isAlive ? 'UP' : 'DOWN');
-  await backing.kept.keep({ ...known, state }, callerOf(asked));
+  // All of its checks have expired.
+  const expired = withOwn(known, { passing: ownOf(known)!.passing?.map(() => false) });
+  const { reported, isHealthy } = withReport(expired, reportFor(known));
+  const state = stateNumber(isHealthy ? 'UP' : 'DOWN');
+  await backing.kept.keep({ ...reported, state }, callerOf(asked));
   return DONE;
+}
+
+interface Report {
+  /** The number of a TTL check, from 1. Undefined: the report is for all checks of the service. */
+  readonly check: number | undefined;
+  readonly isAlive: boolean;
+}
+
+/** Records the result of a TTL check. A service passes only while all of its checks do. */
+function withReport<Service extends Pick<Instance, 'tags'>>(
+  service: Service,
+  { check, isAlive }: Report,
+): { readonly reported: Service; readonly isHealthy: boolean } {
+  const before = ownOf(service)?.passing;
+  if (before === undefined) return { reported: service, isHealthy: isAlive };
+  const passing = before.map((was, i) => (check === undefined || check === i + 1 ? isAlive : was));
+  return { reported: withOwn(service, { passing }), isHealthy: passing.every(Boolean) };
 }
 
 /** False: its session is over. */
 async function isRenewed(
   asked: Asked,
   { kept }: Backing,
-  { instance, isAlive }: { readonly instance: Instance; readonly isAlive: boolean },
+  { instance, report }: { readonly instance: Instance; readonly report: Report },
 ): Promise<boolean> {
-  const state = isAlive && ownOf(instance)!.maintenance === undefined ? 'UP' : 'DOWN';
+  const isInService = ownOf(instance)!.maintenance === undefined;
   try {
-    await kept.renew(instance, callerOf(asked), (held) => ({ ...held, state }));
+    await kept.renew(instance, callerOf(asked), (held) => {
+      const { reported, isHealthy } = withReport(held, report);
+      return { ...reported, state: isHealthy && isInService ? 'UP' : 'DOWN' };
+    });
     return true;
   } catch (error) {
     if (isRollcallError(error, 'NO_NODE')) return false;
@@ -191,7 +219,7 @@ async function update(asked: Asked, backing: Backing): Promise<Answer> {
 async function maintain(asked: Asked, backing: Backing, instance: Instance): Promise<void> {
   const isOn = asked.query.get('enable') === 'true';
   const maintenance = isOn ? (asked.query.get('reason') ?? '') : undefined;
-  const state = isOn ? 'DOWN' : 'UP';
+  const state = isOn || ownOf(instance)!.passing?.includes(false) ? 'DOWN' : 'UP';
   const alter = (held: Instance) => ({ ...withOwn(held, { maintenance }), state }) as const;
   if (ownOf(instance)!.ttlMs !== undefined)
     return void (await backing.kept.renew(instance, callerOf(asked), alter));

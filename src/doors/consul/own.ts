@@ -16,6 +16,8 @@ export interface Own {
   readonly meta: readonly string[];
   /** Of its check. Left out: it has none. */
   readonly ttlMs?: number;
+  /** Whether each TTL check passes, in the order of registration. Only with two or more. */
+  readonly passing?: readonly boolean[] | undefined;
   /** What members do to see whether it answers. */
   readonly probes?: readonly Probe[];
   /** Who registered it, when members look after it: its session is found by that. Left out: nobody in particular. */
@@ -43,7 +45,7 @@ export function ownOf({ tags }: Pick<Instance, 'tags'>): Own | undefined {
   if (text === undefined) return undefined;
   try {
     const { id, from, tags: list, meta, ...rest } = JSON.parse(text) as Own;
-    const lists = [list, meta, rest.probes ?? []];
+    const lists = [list, meta, rest.probes ?? [], rest.passing ?? []];
     const isOwn = typeof id === 'string' && lists.every(Array.isArray);
     return isOwn ? { id, from, tags: list, meta, ...rest } : undefined;
   } catch {
@@ -74,7 +76,7 @@ export function rollId(id: string, from: string): string {
 /** The same registration, with something else said of it. */
 export function withOwn<Said extends Pick<Instance, 'tags'>>(
   instance: Said,
-  changed: { readonly maintenance: string | undefined },
+  changed: Pick<Own, 'passing'> & { readonly maintenance?: string | undefined },
 ): Said {
   const { maintenance, ...own } = { ...ownOf(instance)!, ...changed };
   const said = maintenance === undefined ? own : { ...own, maintenance };

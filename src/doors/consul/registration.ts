@@ -115,7 +115,9 @@ interface Check {
   readonly isPassing: boolean;
 }
 
-type Checks = Pick<Own, 'ttlMs' | 'probes' | 'goneAfterMs'> & { readonly isPassing: boolean };
+type Checks = Pick<Own, 'ttlMs' | 'passing' | 'probes' | 'goneAfterMs'> & {
+  readonly isPassing: boolean;
+};
 
 /** The strictest, where there are several: whoever misses one of them is critical in Consul. */
 function checksIn(said: Said, reach: Reach): Checks | undefined {
@@ -126,7 +128,10 @@ function checksIn(said: Said, reach: Reach): Checks | undefined {
   const isPassing = checks.every((check) => check.isPassing);
   const probes = checks.flatMap(({ probe }) => probe ?? []);
   const ttls = checks.flatMap(({ ttlMs }) => ttlMs ?? []);
-  if (probes.length === 0) return { ttlMs: Math.min(...ttls), isPassing };
+  if (probes.length === 0) {
+    const passing = checks.map((check) => check.isPassing);
+    return { ttlMs: Math.min(...ttls), isPassing, ...(passing.length > 1 && { passing }) };
+  }
   if (ttls.length > 0) throw invalid('a service has either TTL checks or others, not both');
   if (probes.length > CONSUL_PROBES_MAX)
     throw invalid(`a service has at most ${CONSUL_PROBES_MAX} checks that members make`);

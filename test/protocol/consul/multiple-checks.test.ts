@@ -1,0 +1,108 @@
+/** An instance with several checks is passing only while all of them pass. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { ConsulHarness } from '../../doors/consul/asking.js';
+import { FastForwardClock } from '../../support/fast-forward-clock.js';
+
+const time = new FastForwardClock();
+let consul: ConsulHarness;
+beforeAll(async () => {
+  consul = await ConsulHarness.start({ checks: '127.0.0.1', time });
+});
+afterAll(() => consul.stop());
+
+async function put(path: string, body?: object): Promise<void> {
+  const options = { method: 'PUT', body: JSON.stringify(body) };
+  expect(await consul.ask(`/v1/agent/${path}`, options)).toMatchObject({ status: 200 });
+}
+
+const register = (Name: string, Checks: readonly object[]) =>
+  put('service/register', { Name, Port: 1, Checks });
+
+async function statusOf(name: string): Promise<string | undefined> {
+  const { body } = await consul.ask(`/v1/health/service/${name}`);
+  return body[0]?.Checks[0].Status;
+}
+
+/** Runs check intervals until the instance has that status. */
+function expectAfterChecks(name: string, status: string): Promise<void> {
+  const check = () => time.advance(1_000).then(() => statusOf(name));
+  return expect.poll(check, { interval: 1 }).toBe(status);
+}
+
+test.each([1, 2])(
+  'an instance is critical while HTTP check %i of two fails, and then recovers',
+  async (failing) => {
+    let failingPath = '';
+    const server = createServer(({ url }, response) => {
+      response.writeHead(url === failingPath ? 500 : 200).end();
+    });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    onTestFinished(() => void server.close());
+    const { port } = server.address() as AddressInfo;
+    const name = `http-${failing}`;
+    await register(
+      name,
+      [1, 2].map((check) => ({ HTTP: `http://127.0.0.1:${port}/${check}`, Interval: '1s' })),
+    );
+    onTestFinished(() => put(`service/deregister/${name}`));
+    await expectAfterChecks(name, 'passing');
+    failingPath = `/${failing}`;
+    await expectAfterChecks(name, 'critical');
+    failingPath = '';
+    await expectAfterChecks(name, 'passing');
+  },
+);
+
+const ttlChecks = (failing?: number, TTL = '10m') =>
+  [1, 2].map((check) => ({ TTL, Status: check === failing ? 'critical' : 'passing' }));
+
+const EITHER_ORDER = [
+  { failing: 1, other: 2 },
+  { failing: 2, other: 1 },
+];
+
+test.each(EITHER_ORDER)(
+  'an instance is critical while TTL check $failing of two fails, even if the other passes',
+  async ({ failing, other }) => {
+    const name = `ttl-${failing}`;
+    await register(name, ttlChecks());
+    await expect.poll(() => statusOf(name)).toBe('passing');
+    await put(`check/fail/service:${name}:${failing}`);
+    await put(`check/pass/service:${name}:${other}`);
+    expect(await statusOf(name)).toBe('critical');
+    // Neither maintenance nor registering again resets the checks.
+    for (const enable of [true, false]) await put(`service/maintenance/${name}?enable=${enable}`);
+    expect(await statusOf(name)).toBe('critical');
+    await register(name, ttlChecks());
+    await put(`check/pass/service:${name}:${other}`);
+    expect(await statusOf(name)).toBe('critical');
+    await put(`check/pass/service:${name}:${failing}`);
+    expect(await statusOf(name)).toBe('passing');
+  },
+);
+
+test.each(EITHER_ORDER)(
+  'an instance registered with TTL check $failing of two critical is critical until that one passes',
+  async ({ failing, other }) => {
+    const name = `initial-${failing}`;
+    await register(name, ttlChecks(failing));
+    expect(await statusOf(name)).toBe('critical');
+    await put(`check/pass/service:${name}:${other}`);
+    expect(await statusOf(name)).toBe('critical');
+    await put(`check/pass/service:${name}:${failing}`);
+    expect(await statusOf(name)).toBe('passing');
+  },
+);
+
+test('an expired instance with two TTL checks is critical until both pass again', async () => {
+  await register('expired', ttlChecks(undefined, '2s'));
+  await time.advance(3_000);
+  expect(await statusOf('expired')).toBeUndefined();
+  await put('check/pass/service:expired:1');
+  expect(await statusOf('expired')).toBe('critical');
+  await put('check/pass/service:expired:2');
+  expect(await statusOf('expired')).toBe('passing');
+});
