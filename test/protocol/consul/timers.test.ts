@@ -1,0 +1,65 @@
+/** TTL checks and blocking queries, in virtual time. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { ConsulHarness } from '../../doors/consul/asking.js';
+import { FastForwardClock } from '../../support/fast-forward-clock.js';
+
+async function start() {
+  const time = new FastForwardClock();
+  const timers = vi.spyOn(time, 'after');
+  const consul = await ConsulHarness.start({ time });
+  onTestFinished(() => consul.stop());
+  const register = (service: object) => {
+    const body = JSON.stringify({ Name: 'web', Port: 1, ...service });
+    return consul.ask('/v1/agent/service/register', { method: 'PUT', body });
+  };
+  return { time, timers, consul, register };
+}
+
+test('an instance with a TTL check expires unless the check is passed in time', async () => {
+  const { time, consul, register } = await start();
+  const passing = async () => {
+    const { body } = await consul.ask('/v1/health/service/web?passing');
+    return body.map((entry: { Service: { ID: string } }) => entry.Service.ID).sort();
+  };
+  for (const ID of ['abandoned', 'renewed'])
+    await register({ ID, Check: { TTL: '40s', Status: 'passing' } });
+
+  await time.advance(25_000);
+  expect(await passing()).toEqual(['abandoned', 'renewed']);
+  const pass = await consul.ask('/v1/agent/check/pass/service:renewed', { method: 'PUT' });
+  expect(pass.status).toBe(200);
+
+  await time.advance(17_000);
+  expect(await passing()).toEqual(['renewed']);
+
+  await time.advance(25_000);
+  expect(await passing()).toEqual([]);
+});
+
+test('a blocking query returns the unchanged result when its wait has elapsed', async () => {
+  const { time, timers, consul, register } = await start();
+  await register({ ID: 'a' });
+  const first = await consul.ask('/v1/health/service/web');
+  const block = async (waitSeconds: number) => {
+    const path = `/v1/health/service/web?index=${first.index}&wait=${waitSeconds}s`;
+    timers.mockClear();
+    const response = consul.ask(path);
+    // The query blocks once the member has set its timer.
+    await expect.poll(() => timers.mock.calls.length, { interval: 5 }).toBeGreaterThan(0);
+    return { response };
+  };
+  const longer = await block(40);
+  const shorter = await block(20);
+
+  // The wait is extended by a random jitter of up to 1/16.
+  await time.advance(22_000);
+  await register({ ID: 'b' });
+  expect(await shorter.response).toMatchObject({
+    status: 200,
+    index: first.index,
+    body: first.body,
+  });
+  const changed = await longer.response;
+  expect(changed.index).toBeGreaterThan(first.index);
+  expect(changed.body).toHaveLength(2);
+});

@@ -1,0 +1,56 @@
+/** A UDP reply is complete up to exactly the payload size that the query advertises. */
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
+import { decode, encode, type OptAnswer } from 'dns-packet';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { openDnsDoor } from '../../../src/doors/dns/server.js';
+import { services } from '../../../src/rpc/definitions.js';
+import { question } from '../../doors/dns/ask.js';
+import { Harness } from '../../doors/grpc/harness.js';
+
+let harness: Harness;
+beforeAll(async () => {
+  harness = await Harness.start({ further: [openDnsDoor] });
+});
+afterAll(() => harness.stop());
+
+const A_RECORD_BYTES = 16;
+
+async function register(service: string, count: number): Promise<void> {
+  const requests = Array.from({ length: count }, (_, i) => {
+    const instance = { service, id: `${i}`, address: `10.0.0.${i + 1}`, port: 80, static: true };
+    return harness.call(services.Catalog.Register, instance);
+  });
+  await Promise.all(requests);
+}
+
+async function resolve(service: string, udpPayloadSize: number) {
+  const edns = { type: 'OPT', name: '.', udpPayloadSize } as OptAnswer;
+  const query = encode({ ...question(`${service}.rollcall.internal`, 'A'), additionals: [edns] });
+  const socket = createSocket('udp4');
+  socket.send(query, Number(harness.member.doors[1]!.address.split(':')[1]), '127.0.0.1');
+  const [message] = (await once(socket, 'message')) as [Buffer];
+  socket.close();
+  const { flag_tc: isTruncated, answers = [] } = decode(message);
+  return { bytes: message.length, isTruncated, answers: answers.length };
+}
+
+// Besides its records, a reply has 47 bytes and the service name: header, question and OPT record.
+test('a reply of exactly the EDNS size is complete, and truncated at one byte less', async () => {
+  await register('web', 40);
+  const bytes = 47 + 'web'.length + 40 * A_RECORD_BYTES;
+  expect(await resolve('web', bytes)).toEqual({ bytes, isTruncated: false, answers: 40 });
+  const truncated = await resolve('web', bytes - 1);
+  expect(truncated.isTruncated).toBe(true);
+  expect(truncated.bytes).toBeLessThan(bytes);
+});
+
+test.each([
+  { service: 'a', bytes: 512, answers: 29 },
+  // The longer name makes the 29th record end one byte past the limit.
+  { service: 'ab', bytes: 513 - A_RECORD_BYTES, answers: 28 },
+])('a reply truncated to 512 bytes keeps the $answers records that fit', async (expected) => {
+  const { service, bytes, answers } = expected;
+  await register(service, 30);
+  expect(await resolve(service, 512)).toEqual({ bytes, isTruncated: true, answers });
+});

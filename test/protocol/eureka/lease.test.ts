@@ -1,0 +1,38 @@
+import { expect, onTestFinished, test } from 'vitest';
+import { openEurekaDoor } from '../../../src/doors/eureka/server.js';
+import { Harness } from '../../doors/grpc/harness.js';
+import { FastForwardClock } from '../../support/fast-forward-clock.js';
+
+const headers = { accept: 'application/json', 'content-type': 'application/json' };
+
+test('a Eureka lease expires after its duration unless it is renewed', async () => {
+  const time = new FastForwardClock();
+  const harness = await Harness.start({ further: [openEurekaDoor], time });
+  onTestFinished(() => harness.stop());
+  const app = `http://${harness.member.doors[1]!.address}/eureka/apps/WEB`;
+  const renew = async (id: string) => (await fetch(`${app}/${id}`, { method: 'PUT' })).status;
+  const listed = async () => {
+    const response = await fetch(app, { headers });
+    if (response.status === 404) return [];
+    const body = (await response.json()) as { application: { instance: { instanceId: string }[] } };
+    return body.application.instance.map(({ instanceId }) => instanceId).sort();
+  };
+  for (const instanceId of ['abandoned', 'renewed']) {
+    const instance = {
+      ...{ instanceId, app: 'WEB', hostName: 'web.example.org', status: 'UP' },
+      ...{ port: { $: 8080, '@enabled': 'true' }, leaseInfo: { durationInSecs: 40 } },
+    };
+    await fetch(app, { method: 'POST', headers, body: JSON.stringify({ instance }) });
+  }
+
+  await time.advance(25_000);
+  expect(await listed()).toEqual(['abandoned', 'renewed']);
+  expect(await renew('renewed')).toBe(200);
+
+  await time.advance(17_000);
+  expect(await listed()).toEqual(['renewed']);
+  expect(await renew('abandoned')).toBe(404);
+
+  await time.advance(25_000);
+  expect(await listed()).toEqual([]);
+});

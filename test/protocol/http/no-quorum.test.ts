@@ -1,0 +1,44 @@
+/** The HTTP status with which each HTTP-based adapter reports NO_QUORUM. */
+import { expect, onTestFinished, test } from 'vitest';
+import { openConsulDoor } from '../../../src/doors/consul/server.js';
+import { openEurekaDoor } from '../../../src/doors/eureka/server.js';
+import { openHttpDoor } from '../../../src/doors/http/server.js';
+import type { DoorOpener } from '../../../src/server/door.js';
+import { RollcallError } from '../../../src/types/errors.js';
+import { firstHistory } from '../../../src/types/history.js';
+import { asClusterId } from '../../../src/types/ids.js';
+import { memberWith } from '../../doors/member.js';
+
+/** Injected into the error, to tell it from any other with the same status. */
+const MARKER = 'injected-failure';
+
+/** Returns the base URL of an adapter whose member fails every request with NO_QUORUM. */
+async function openWithoutQuorum(open: DoorOpener): Promise<string> {
+  const context = memberWith({ hasQuorum: false, history: firstHistory(asClusterId('c1')) });
+  const attach = (): never => {
+    throw new RollcallError('NO_QUORUM', MARKER);
+  };
+  const adapter = await open({ ...context, service: { ...context.service, attach } });
+  onTestFinished(() => adapter.close(0));
+  return `http://${adapter.address}`;
+}
+
+test('the REST API reports NO_QUORUM as 503 with Retry-After', async () => {
+  const response = await fetch(`${await openWithoutQuorum(openHttpDoor)}/api/v1/values/limits`);
+  expect(response.status).toBe(503);
+  expect(response.headers.get('retry-after')).toBe('1');
+  expect(await response.json()).toMatchObject({ status: 503, code: 'NO_QUORUM', retryable: true });
+});
+
+test('the Consul adapter reports NO_QUORUM as 500, as Consul does without a leader', async () => {
+  const response = await fetch(`${await openWithoutQuorum(openConsulDoor)}/v1/health/service/web`);
+  expect(response.status).toBe(500);
+  expect(await response.text()).toContain(MARKER);
+});
+
+test('the Eureka adapter reports NO_QUORUM on a renewal as 500, not as an unknown lease', async () => {
+  const base = await openWithoutQuorum(openEurekaDoor);
+  const response = await fetch(`${base}/eureka/apps/WEB/a`, { method: 'PUT' });
+  expect(response.status).toBe(500);
+  expect(await response.text()).toContain(MARKER);
+});

@@ -1,0 +1,79 @@
+/** An event stream must not outlive the token that opened it. */
+import { createHash } from 'node:crypto';
+import { expect, onTestFinished, test } from 'vitest';
+import { tokenText } from '../../../src/codec/token.js';
+import type { AccessRule } from '../../../src/gen/index.js';
+import { services } from '../../../src/rpc/definitions.js';
+import type { Outgoing } from '../../../src/rpc/shapes.js';
+import { type Events, HttpHarness } from '../../doors/http/asking.js';
+import { FastForwardClock } from '../../support/fast-forward-clock.js';
+
+const SECRET = 's'.repeat(43);
+const SHORT_MS = 30_000;
+const LONG_MS = 3_600_000;
+/** A stream checks its token with each keep-alive comment, every five seconds. */
+const CHECK_MS = 6_000;
+
+const bearer = (name: string) => ({ authorization: `Bearer ${tokenText(name, SECRET)}` });
+
+async function startWithTokens(time: FastForwardClock): Promise<HttpHarness> {
+  const http = await HttpHarness.start({ time });
+  onTestFinished(() => http.stop());
+  const setRule = (rule: Outgoing<AccessRule>, headers = {}) => {
+    const request = { rule, acceptStrangersAsMembers: true, acceptLosses: true };
+    return http.harness.call(services.Access.SetRule, request, headers);
+  };
+  const hash = createHash('sha256').update(SECRET).digest('hex');
+  const token = { kind: 'token', roles: ['admin'], hash };
+  await setRule({ ...token, name: 'admin' });
+  await setRule({ kind: 'mode', mode: 'enforce' }, bearer('admin'));
+  await setRule({ ...token, name: 'long', endsAt: time.wallMs() + LONG_MS }, bearer('admin'));
+  await setRule({ ...token, name: 'short', endsAt: time.wallMs() + SHORT_MS }, bearer('admin'));
+  return http;
+}
+
+/** The next change or problem; undefined at the end of the stream. */
+async function nextChange(stream: Events) {
+  for (;;) {
+    const event = await stream.next();
+    if (event === undefined || /^(changes|events|problem)$/.test(event.event)) return event;
+  }
+}
+
+test.each([
+  { kind: 'instance', path: '/services/web', target: '/services/web/instances/a?ttl=10m' },
+  { kind: 'value', path: '/values/limits', target: '/values/limits' },
+])(
+  'the $kind stream of an expired token is closed, and that of a valid token continues',
+  async ({ path, target }) => {
+    const time = new FastForwardClock();
+    const http = await startWithTokens(time);
+    const write = async (weight: number) => {
+      const response = await http.put(target, { port: 1, weight }, bearer('admin'));
+      expect(response.status).toBe(200);
+    };
+    await write(1);
+    const short = await http.follow(path, bearer('short'));
+    const long = await http.follow(path, bearer('long'));
+    for (const stream of [short, long]) await stream.next('snapshot');
+
+    await time.advance(CHECK_MS);
+    await write(2);
+    const change = await nextChange(long);
+    expect(change).toMatchObject({ event: expect.not.stringMatching('problem') });
+    expect(await nextChange(short)).toEqual(change);
+
+    await time.advance(SHORT_MS);
+    await write(3);
+    expect(await nextChange(short)).toMatchObject({
+      event: 'problem',
+      data: { code: 'UNAVAILABLE' },
+    });
+    expect(await nextChange(short)).toBeUndefined();
+    expect(await nextChange(long)).toMatchObject({ event: change!.event });
+    expect(await http.ask(path, { headers: bearer('short') })).toMatchObject({
+      status: 401,
+      body: { code: 'UNAUTHENTICATED' },
+    });
+  },
+);

@@ -1,0 +1,88 @@
+/**
+ * A restored backup lacks the latest reservations, while their holders go on generating ids.
+ * Generators that start afterwards get the same generator numbers and must not repeat those ids.
+ */
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { toFile } from '../../../src/backup/read.js';
+import { type Client, connect } from '../../../src/client/index.js';
+import { createIds } from '../../../src/client/recipes/ids.js';
+import { openGrpcDoor } from '../../../src/doors/grpc/server.js';
+import { startMember } from '../../../src/server/main.js';
+import { restoreBackup } from '../../../src/server/recover/restore.js';
+import { systemTime } from '../../../src/time/system.js';
+import { DEFAULT_CLUSTER } from '../../../src/types/history.js';
+import { SILENT } from '../../doors/grpc/harness.js';
+import { errorWith } from '../../support/errors.js';
+import { FastForwardClock } from '../../support/fast-forward-clock.js';
+import { PATIENCE_MS } from '../../support/patience.js';
+
+const RESERVED_MS = 20_000;
+
+async function start(dataDir: string, time: FastForwardClock) {
+  const member = await startMember({
+    ...{ name: 'a', dataDir, time, logger: SILENT, peerListen: '127.0.0.1:0' },
+    ...{ clientAddress: '127.0.0.1:2', httpAddress: '127.0.0.1:3' },
+    initialMembers: [{ name: 'a', peerAddress: '127.0.0.1:1' }],
+    doors: [{ listen: '127.0.0.1:0', open: openGrpcDoor }],
+  });
+  while (!member.service.status().hasQuorum) await time.advance(100);
+  const client = connect(member.doors[0]!.address, { timeoutMs: PATIENCE_MS });
+  const stop = async () => {
+    await client.close();
+    // A lone leader waits for a second to hand over; that wait need not take real time.
+    const closed = member.close();
+    await time.advance(1_100);
+    await closed;
+  };
+  onTestFinished(stop);
+  return { member, client, stop };
+}
+
+/** A generator that never renews its reservation, and whose clock moves only with `next`. */
+async function startGenerator(client: Client) {
+  let nowMs = 0;
+  const time = { ...systemTime, nowMs: () => nowMs, after: () => () => {} };
+  const host = { client, time, log: SILENT, who: 'test', aheadMs: RESERVED_MS, epochMs: 0 };
+  const ids = await createIds(host, 'orders');
+  return {
+    /** The first id of the next millisecond. */
+    next: () => {
+      const id = ids.next();
+      nowMs++;
+      return id;
+    },
+  };
+}
+
+test.each([
+  { kind: 'in place', replaces: DEFAULT_CLUSTER, isInBackup: true },
+  { kind: 'in place and predates all generators', replaces: DEFAULT_CLUSTER, isInBackup: false },
+  { kind: 'as a new cluster', replaces: undefined, isInBackup: true },
+])('no id repeats after a backup that is restored $kind', async ({ replaces, isInBackup }) => {
+  const directory = await mkdtemp(join(tmpdir(), 'rollcall-ids-'));
+  onTestFinished(() => rm(directory, { recursive: true }));
+  const [file, out] = [join(directory, 'backup'), join(directory, 'restored')];
+  const time = new FastForwardClock();
+  const original = await start(join(directory, 'original'), time);
+  if (isInBackup) await startGenerator(original.client);
+  await time.advanceUntil(writeFile(file, toFile(original.member.service.backup())));
+  const survivors = [await startGenerator(original.client), await startGenerator(original.client)];
+  await original.stop();
+
+  const issued = new Set<bigint | number>();
+  for (const generator of survivors) {
+    for (let ms = 0; ms <= RESERVED_MS; ms++) issued.add(generator.next());
+    expect(generator.next).toThrow(errorWith('UNAVAILABLE'));
+  }
+
+  await restoreBackup({ file, out, replaces, who: 'test', clock: time });
+  const { client } = await start(out, time);
+  // The first generator detects the restore; the second relies on what the first has recorded.
+  const newcomers = [await startGenerator(client), await startGenerator(client)];
+  const ids = newcomers.flatMap((generator) => Array.from({ length: 10 }, generator.next));
+  expect(ids.filter((id) => issued.has(id))).toEqual([]);
+  expect(new Set(ids).size).toBe(ids.length);
+});
