@@ -86,7 +86,7 @@ export const LAYERS: readonly Layer[] = [
   { folder: 'trust', imports: ['types', 'codec'], packages: ['node:'] },
   { folder: 'trust/jwt', imports: ['types', 'codec'], packages: ['jose', 'node:'] },
   { folder: 'trust/identity.ts', imports: ['types'], isPure: true },
-  { folder: 'trust/problems.ts', imports: [], isPure: true },
+  { folder: 'trust/problems.ts', imports: ['types'], isPure: true },
   {
     folder: 'transport',
     imports: ['types', 'time', 'codec', 'rpc', 'gen', 'trust'],
