@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { MAIN } from '../support/cluster.js';
 import { until } from '../support/drill.js';
+import { mentioning } from '../support/errors.js';
 import { Hosts, hostsMissing, type Program } from '../support/hosts.js';
 import { needs } from '../support/needs.js';
 
@@ -57,7 +58,7 @@ test(
   async () => {
     const said = await first(register('r1', '127.0.0.1:8655'), 'address');
     expect(said).toMatchObject({ address: '10.77.0.1' });
-    expect(said.why).toMatch(/reaches member/);
+    expect(said.why).toContain(`${MEMBERS.r1}:8655`);
   },
 );
 
@@ -84,11 +85,13 @@ test(
   LIMIT,
   async () => {
     const { refused } = await first(register('app', REMOTE, { host: '127.0.0.1' }), 'refused');
-    expect(refused).toMatch(/listens only on 127.0.0.1.*listen on 0.0.0.0/);
+    expect(refused).toEqual(mentioning('127.0.0.1', '0.0.0.0'));
     const options = { address: '127.0.0.1', id: 'mine' };
     const meant = register('app', REMOTE, { host: '127.0.0.1', options });
     expect(await first(meant, 'address')).toMatchObject({ address: '127.0.0.1' });
-    expect((await first(meant, 'warning')).warning).toMatch(/loopback address/);
+    expect((await first(meant, 'warning')).warning).toMatchInlineSnapshot(
+      `"registered at a loopback address, and a member runs on another machine: callers there cannot reach it"`,
+    );
   },
 );
 

@@ -12,6 +12,7 @@ import { encodeFrame } from '../../src/transport/link/frame.js';
 import { TestCluster } from '../support/cluster.js';
 import { seed, until } from '../support/drill.js';
 import { LiveRoll } from '../support/live-roll.js';
+import { logEvents } from '../support/process-output.js';
 import { randomFrom } from '../support/proxy.js';
 import { RawLink } from '../support/raw-link.js';
 import { WriteLoad } from '../support/write-load.js';
@@ -108,7 +109,10 @@ async function withoutHarm(parent: string, act: () => Promise<unknown>): Promise
   await Promise.all(cluster.members.map(({ name }) => cluster.untilReady(name)));
   expect(cluster.members.map(({ pid }) => pid)).toEqual(pids);
   expect([...roll.leaves, ...roll.upsets]).toEqual([]);
-  for (const { log } of cluster.members) expect(log).not.toMatch(/this member stops|Unhandled/);
+  for (const { log } of cluster.members) {
+    expect(logEvents(log)).not.toContain('member.failed');
+    expect(log).not.toContain('Unhandled');
+  }
 }
 
 const clientPorts = () => cluster.members.map(({ clientAddress }) => clientAddress);

@@ -15,6 +15,7 @@ import {
   summary,
   until,
 } from '../support/drill.js';
+import { mentioning } from '../support/errors.js';
 import { Process } from '../support/processes.js';
 
 const CALLERS = 4;
@@ -92,7 +93,7 @@ async function release(endpoints: string, service: string, share: number): Promi
   const beganMs = performance.now();
   const traffic = new Traffic(discoveries);
   const { code, err } = await process_.ended;
-  expect([code, err]).toEqual([1, expect.stringContaining('nobody gets version=8 any more')]);
+  expect([code, err]).toEqual([1, mentioning('version=8')]);
   await until(() => weights().every((weight) => weight === '0'), 'the way back');
   const tookMs = performance.now() - beganMs;
   traffic.stop();

@@ -18,6 +18,7 @@ import {
 } from '../support/credentials.js';
 import { needs } from '../support/needs.js';
 import { freePorts } from '../support/ports.js';
+import { stable } from '../support/process-output.js';
 import { type Ended, Processes } from '../support/processes.js';
 import { SmallDisk, tmpfsMissing } from '../support/small-disk.js';
 
@@ -157,7 +158,7 @@ test.for(Object.keys(MADE) as (keyof typeof CAUSES)[])(
   async (name, context) => {
     needs(context, ON_A_DISK.includes(name) ? tmpfsMissing : undefined);
     const { code, err } = await MADE[name]();
-    expect(err).toContain(`remedy: ${CAUSES[name].remedy}\n`);
+    expect(err).toContain(`: ${CAUSES[name].remedy}\n`);
     expect(code).toBeGreaterThan(0);
   },
 );
@@ -174,7 +175,11 @@ test(
     const serve = ['serve', '--name', 'r1', '--data', data, '--initial-members', founders];
     const { err } = await processes.run(...serve);
     expect(err).toContain(CAUSES.readOnlyDisk.remedy);
-    expect(err).not.toContain('user');
+    expect(err).not.toContain(CAUSES.noRight.remedy);
+    expect(stable(err, { disk: disk.path })).toMatchInlineSnapshot(`
+      "error: <disk> is on a read-only disk
+        remedy: that file system is read-only: it was mounted so, or the system made it so after a fault of the disk (see \`dmesg\`)"
+    `);
   },
   TIMEOUT_MS,
 );

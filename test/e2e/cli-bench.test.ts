@@ -6,6 +6,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, connect } from '../../src/client/index.js';
 import { TestCluster } from '../support/cluster.js';
 import { until } from '../support/drill.js';
+import { stable } from '../support/process-output.js';
 import { Processes } from '../support/processes.js';
 
 const processes = new Processes();
@@ -38,7 +39,8 @@ async function expectNothingLeft(): Promise<void> {
 test('performance: every operation is done, timed and counted', async () => {
   const flags = ['--rate', '40', '--for', '2s', '-o', 'json'];
   const { code, out, err } = await processes.run('bench', 'performance', scenario, ...flags);
-  expect(err).toContain('none failed');
+  // Of the columns of the last report, the third lists the failures.
+  expect(err.trimEnd().split('\n').at(-1)!.split('  ')[2]).toMatchInlineSnapshot(`"none failed"`);
   expect(code).toBe(0);
   const { operations, failures, rate } = JSON.parse(out);
   expect({ failures, rate }).toEqual({ failures: {}, rate: 40 });
@@ -65,12 +67,19 @@ test('load: finds where the cluster no longer follows, and says what gave in', a
   writeFileSync(heavy, 'services: 1\ninstances: 1\nbytes: 1000000\nmix: { set: 1 }\n');
   const { code, out } = await processes.run('bench', 'load', heavy, '--rate', '5', '--every', '1s');
   expect(code).toBe(0);
-  expect(out).toMatch(/^highest +\d+ requests a second$/m);
-  expect(out).toMatch(/^limit +\S+/m);
+  const summary = out.trimEnd().split('\n').slice(-2);
+  expect(stable(summary[0], { rate: /\d+/g })).toMatchInlineSnapshot(
+    `"highest  <rate> requests a second"`,
+  );
+  // What limits the rate depends on the machine.
+  expect(/^(\S+) +\S/.exec(summary[1]!)?.[1]).toMatchInlineSnapshot(`"limit"`);
 }, 120_000);
 
 test('a scenario that cannot be read is a mistake of the command line', async () => {
   const { code, err } = await processes.run('bench', 'load', join(folder, 'none.yaml'));
   expect(code).toBe(2);
-  expect(err).toContain('remedy: name a YAML file');
+  expect(stable(err)).toMatchInlineSnapshot(`
+    "error: <tmp>/none.yaml: ENOENT: no such file or directory, open '<tmp>/none.yaml'
+      remedy: name a YAML file that this user can read"
+  `);
 });

@@ -10,6 +10,7 @@ import { parse } from 'yaml';
 import { type Client, connect } from '../../src/client/index.js';
 import { closedPort, grpcServer, httpServer, listen } from '../cli/check/servers.js';
 import { TestCluster } from '../support/cluster.js';
+import { DURATION, stable } from '../support/process-output.js';
 import { type Process, Processes } from '../support/processes.js';
 
 const processes = new Processes();
@@ -72,14 +73,12 @@ describe('a server that runs already', () => {
     answer = () => undefined;
     await until('http', 'DOWN');
     // It says so only when the cluster has answered, and the signal would end that call.
-    await expect
-      .poll(() => registrar.err, PATIENCE)
-      .toMatch(/DOWN: no answer within 200ms, rev \d+\n$/);
+    await expect.poll(() => registrar.err, PATIENCE).toMatch(/DOWN\b.*\b200ms\b.*\n$/);
     registrar.kill('SIGINT');
     const { code, err } = await registrar.ended;
     expect(code).toBe(0);
-    expect(err).toContain('http/a DOWN: answered with status 500, rev ');
-    expect(err).toContain('http/a DOWN: no answer within 200ms, rev ');
+    expect(err).toMatch(/http\/a DOWN\b.*\b500\b/);
+    expect(err).toMatch(/http\/a DOWN\b.*\b200ms\b/);
     await until('http', undefined);
   }, 40_000);
 
@@ -116,7 +115,7 @@ describe('a server that runs already', () => {
     register('taken', await closedPort(), '--check', '/', '--takeover');
     const { code, err } = await former.ended;
     expect(code).toBe(1);
-    expect(err).toContain('taken/a is no longer registered: REPLACED');
+    expect(err).toMatch(/taken\/a.*REPLACED/);
     await until('taken', 'STARTING');
   }, 40_000);
 });
@@ -138,7 +137,7 @@ describe('a wrapped command', () => {
     await until('wrapped', 'DOWN');
     registrar.kill('SIGTERM');
     expect((await registrar.ended).code).toBe(143);
-    expect(registrar.err).toContain('draining');
+    expect(registrar.err).toMatch(/wrapped.*SIGTERM.*draining/i);
     await until('wrapped', undefined);
   }, 40_000);
 });
@@ -149,7 +148,7 @@ describe('a static instance', () => {
     words.push('--named-port', 'metrics=9100', '--zone', 'a', '--weight', '5', '--state', 'DOWN');
     const { code, out } = await processes.run('register', ...words);
     expect(code).toBe(0);
-    expect(out).toContain('stays until `rollcall deregister static/a`');
+    expect(out).toContain('rollcall deregister static/a');
     const shown = await processes.run('instances', 'static', '-o', 'yaml');
     const told = {
       tags: { v: '1' },
@@ -175,7 +174,9 @@ describe('a static instance', () => {
     keeper.kill('SIGTERM');
     const { code, err } = await keeper.ended;
     expect(code).toBe(0);
-    expect(err).toContain('kept/a stays DOWN');
+    expect(stable(err.trimEnd().split('\n').at(-1))).toMatchInlineSnapshot(
+      `"rollcall: kept/a stays DOWN"`,
+    );
     expect(await stateOf('kept')).toBe('DOWN');
   }, 20_000);
 });
@@ -215,11 +216,30 @@ describe('a dry run', () => {
     const words = ['register', 'dry', '--id', 'a', '--port', '1', '--dry-run'];
     const refused = await processes.run(...words);
     expect(refused.code).toBe(1);
-    expect(refused.out).toMatch(/because +the whole cluster runs on this machine/);
-    expect(refused.out).toMatch(new RegExp(`held by 127.0.0.1:${port}, UP .* session 0x`));
+    expect(refused.out).toContain(`127.0.0.1:${port}`);
+    expect(stable(refused.out, { duration: DURATION })).toMatchInlineSnapshot(`
+      "would register dry/a
+        at       http://127.0.0.1:1
+        because  the whole cluster runs on this machine
+        state    UP
+        weight   100
+        stays    while its registrar lives: session <duration>, grace <duration>
+        its id   held by 127.0.0.1:<port>, UP since rev <revision>, session <session> (rollcall register pid <pid> on <host>)
+        so       the id is in use by a live registration: 127.0.0.1:<port>"
+    `);
     expect(refused.err).toContain('--takeover');
     const allowed = await processes.run(...words, '--takeover');
-    expect(allowed).toMatchObject({ code: 0, out: expect.stringContaining('would replace') });
+    expect(allowed.code).toBe(0);
+    expect(stable(allowed.out, { duration: DURATION })).toMatchInlineSnapshot(`
+      "would register dry/a
+        at       http://127.0.0.1:1
+        because  the whole cluster runs on this machine
+        state    UP
+        weight   100
+        stays    while its registrar lives: session <duration>, grace <duration>
+        its id   held by 127.0.0.1:<port>, UP since rev <revision>, session <session> (rollcall register pid <pid> on <host>)
+        so       it would replace 127.0.0.1:<port>"
+    `);
     expect((await client.instances('dry')).instances).toMatchObject([{ id: 'a', port }]);
   }, 20_000);
 
@@ -227,7 +247,10 @@ describe('a dry run', () => {
     const line = ['--endpoints', '127.0.0.1:1', 'register', 'dry', '--dry-run'];
     const { code, err, out } = await processes.run(...line, '--port', '1');
     expect({ code, out }).toEqual({ code: 3, out: '' });
-    expect(err).toContain('only the local checks were made');
+    expect(stable(err)).toMatchInlineSnapshot(`
+      "error: only the local checks were made, which passed; the cluster has not answered: no member has answered in time at 127.0.0.1:1
+        remedy: see whether its members run, or name the client addresses (port 8655) of others with --endpoints or ROLLCALL_ENDPOINTS; \`rollcall dev\` starts a cluster to try things out"
+    `);
     expect((await processes.run(...line, '--port', '0')).code).toBe(2);
   }, 20_000);
 });

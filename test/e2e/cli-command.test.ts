@@ -10,7 +10,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { KNOWN_VERSION } from '../../src/types/version.js';
 import { MAIN, TestCluster } from '../support/cluster.js';
+import { mentioning } from '../support/errors.js';
 import { freePorts } from '../support/ports.js';
+import { MEMBER_NAME, stable } from '../support/process-output.js';
 import { type Process, Processes } from '../support/processes.js';
 
 const processes = new Processes();
@@ -94,7 +96,7 @@ describe('output', () => {
     const line = `'${process.execPath}' '${MAIN}' completion bash >/dev/full`;
     const { status, stderr } = spawnSync('/bin/sh', ['-c', line], { encoding: 'utf8' });
     expect(status).toBe(1);
-    expect(stderr).toContain('the result cannot be written: ENOSPC');
+    expect(stderr).toContain('ENOSPC');
     expect(stderr).not.toContain('    at ');
   });
 
@@ -107,7 +109,7 @@ describe('output', () => {
     const options = { cwd: folder, env, encoding: 'utf8' } as const;
     const { status, stderr } = spawnSync(process.execPath, [MAIN, 'services'], options);
     expect(status).toBe(3);
-    expect(stderr).toContain('no member has answered in time at 127.0.0.1:1, 127.0.0.1:2\n');
+    expect(stderr).toEqual(mentioning('127.0.0.1:1', '127.0.0.1:2'));
   });
 
   it('about the run that nobody reads ends no wrapped command', async () => {
@@ -141,7 +143,7 @@ describe('callers', () => {
     expect(url.err).toContain('NO_INSTANCE');
     const wait = await processes.run('wait', 'nobody', '--timeout', '2s');
     expect(wait.code).toBe(124);
-    expect(wait.err).toContain('0 of 1');
+    expect(wait.err).toMatch(/nobody\D+0\D+1\b/);
   }, 20_000);
 });
 
@@ -152,7 +154,7 @@ describe('a call to an instance that does not listen', () => {
     expect((await processes.run(...there)).code).toBe(0);
     const { code, out, err } = await processes.run('call', 'closed', '/');
     expect([code, out]).toEqual([1, '']);
-    expect(err).toContain(`closed/a cannot be reached at http://127.0.0.1:${port}`);
+    expect(err).toEqual(mentioning('closed/a', `http://127.0.0.1:${port}`));
     expect(err).toContain('ECONNREFUSED');
     expect(err).toContain('rollcall why closed/a');
     expect(err).not.toMatch(/^\s+at /m);
@@ -166,15 +168,15 @@ describe('waiting and looking', () => {
     const one = ['wait', 'store', '--id', 'one', '--timeout', '2s'];
     expect((await processes.run(...one)).code).toBe(0);
     const stays = await processes.run(...one, '--for', 'gone');
-    expect(stays).toMatchObject({ code: 124, err: expect.stringContaining('one is UP') });
+    expect(stays).toMatchObject({ code: 124, err: expect.stringMatching(/\bone\b.*\bUP\b/) });
     const other = ['wait', 'store', '--id', 'two', '--for', 'gone', '--timeout', '10s'];
     expect((await processes.run(...other)).code).toBe(0);
     for (const command of ['instances', 'callers', 'url', 'call']) {
-      expect((await processes.run(command, 'stoer')).err).toContain('did you mean store');
+      expect((await processes.run(command, 'stoer')).err).toMatch(/stoer.*\bstore\b/s);
     }
     const set = await processes.run('services', 'set', 'stoer', '--expect', '3');
-    expect(set.err).toContain('did you mean store');
-    expect(set.err).toContain(': rollcall services set stoer --expect 0');
+    expect(set.err).toMatch(/stoer.*\bstore\b/s);
+    expect(set.err).toContain('rollcall services set stoer --expect 0');
   }, 40_000);
 });
 
@@ -194,13 +196,17 @@ describe('the cluster', () => {
     for (const name of ['r1', 'r2']) await cluster.untilReady(name);
     const { code, err } = await processes.run('status', '--wait', '--timeout', '1s');
     expect(code).toBe(124);
-    // For two seconds the others do not know either.
-    expect(err).toMatch(/r3 (does not answer|has not answered just now)/);
+    expect(err).toMatch(/\br3\b/);
     cluster.start('r3');
     const whole = await processes.run('status', '--wait');
-    expect(whole).toMatchObject({ code: 0, out: expect.stringContaining('3 of 3 members follow') });
+    expect(whole.code).toBe(0);
+    expect(stable(whole.out.split('\n')[0], { member: MEMBER_NAME })).toMatchInlineSnapshot(
+      `"quorum      yes, 3 of 3 members follow <member>"`,
+    );
     const { out } = await processes.run('upgrade');
-    expect(out).toContain(`the cluster version is ${KNOWN_VERSION}, the newest`);
+    expect(stable(out, { version: KNOWN_VERSION })).toMatchInlineSnapshot(
+      `"the cluster version is <version>, the newest that its members know; later ones wait for \`rollcall upgrade\`"`,
+    );
   }, 60_000);
 
   it('has a quorum until two of three are gone, and then says so', async () => {
@@ -219,7 +225,7 @@ describe('the cluster', () => {
   it('that is not there is named, with what to do', async () => {
     const { code, err } = await processes.run('members', '--endpoints', '127.0.0.1:1');
     expect(code).toBe(3);
-    expect(err).toContain('no member has answered in time at 127.0.0.1:1');
+    expect(err).toContain('127.0.0.1:1');
     expect(err).toContain('rollcall dev');
   }, 20_000);
 });

@@ -12,6 +12,7 @@ import { connect } from '../../src/client/index.js';
 import { MAIN, TestCluster } from '../support/cluster.js';
 import { until } from '../support/drill.js';
 import { needs } from '../support/needs.js';
+import { MEMBER_NAME, stable } from '../support/process-output.js';
 import { Processes } from '../support/processes.js';
 
 const INSTANCES = 60;
@@ -63,8 +64,10 @@ test(
       return found[0]?.count === INSTANCES && found;
     }, 'all leave');
     expect(more).toEqual([]);
-    expect(left!.text).toMatch(
-      /^60 instances.*: all of zone b; attached through r\d; closed; web 40, api 20$/,
+    expect(
+      stable(left!.text, { member: MEMBER_NAME }).replace(/^(\d+ \w+).*?:/, '$1:'),
+    ).toMatchInlineSnapshot(
+      `"60 instances: all of zone b; attached through <member>; closed; web 40, api 20"`,
     );
 
     await cluster.killAll();
@@ -107,7 +110,7 @@ test(
     const folder = mkdtempSync(join(tmpdir(), 'rollcall-bundle-'));
     const file = join(folder, 'trouble.json');
     try {
-      expect((await processes.run('doctor', '--bundle', file)).err).toContain(`wrote ${file}`);
+      expect((await processes.run('doctor', '--bundle', file)).err).toContain(file);
       const text = readFileSync(file, 'utf8');
       expect(text).not.toContain(SECRET);
       expect(text).not.toContain(Buffer.from(SECRET).toString('base64'));
@@ -130,9 +133,14 @@ test(
     const { out, code } = await processes.run('status', '--watch', '500ms');
     expect(code).toBe(0);
     const old = await processes.run('top', '--interval', '500ms');
-    expect(old.out.split('\n')[0]).toMatch(/^r\d leads, term \d+; survives the loss of one/);
-    expect(out).toMatch(/^r\d leads, term \d+; survives the loss of one/);
-    expect(out).toMatch(/callers +\d+ current, 0 behind, 0 stale/);
+    const headline = (text: string) => stable(text.split('\n')[0], { n: /\d+/g });
+    expect(headline(out)).toMatchInlineSnapshot(
+      `"r<n> leads, term <n>; survives the loss of one   <n>:<n>:<n>"`,
+    );
+    expect(headline(old.out)).toBe(headline(out));
+    expect(
+      stable(/^callers .*/m.exec(out)?.[0], { n: /(?<=^callers +)\d+/g }),
+    ).toMatchInlineSnapshot(`"callers  <n> current, 0 behind, 0 stale"`);
     const isThere = spawnSync('script', ['--version']).status === 0;
     needs(context, isThere ? undefined : 'no terminal to try: apt install bsdutils');
     const command = `${process.execPath} ${MAIN} --endpoints ${cluster.endpoints} status --watch`;

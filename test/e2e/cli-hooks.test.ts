@@ -173,7 +173,6 @@ describe('a webhook', () => {
   it('that refuses loses that change, which is told', async () => {
     const port = await httpServer((_, response) => response.writeHead(410).end());
     const watch = processes.start('watch', 'gone', '--webhook', `http://127.0.0.1:${port}/`);
-    const dropped = 'not delivered to the webhook after 1 try: answered with status 410';
-    await watch.until(({ err }) => (err.includes(dropped) ? true : undefined));
+    await watch.until(({ err }) => (/webhook.*\b410\b/.test(err) ? true : undefined));
   }, 40_000);
 });

@@ -5,6 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { withOneMember } from '../support/one-member.js';
+import { stable } from '../support/process-output.js';
 import type { Process } from '../support/processes.js';
 
 /** Of the session that a lock belongs to. */
@@ -43,7 +44,7 @@ describe('a command behind a lock', () => {
   it('waits for the one before it, and ends as it does itself', async () => {
     const first = await holding('turns', 'date +%s%N; exit 7');
     const second = processes.start('lock', 'turns', '--', 'date', '+%s%N');
-    await second.until(({ err }) => (err.includes('waiting for /locks/turns') ? true : undefined));
+    await second.until(({ err }) => (err.includes('/locks/turns') ? true : undefined));
     first.kill('SIGTERM');
     const [one, other] = [await first.ended, await second.ended];
     expect([one.code, other.code]).toEqual([7, 0]);
@@ -57,7 +58,9 @@ describe('a command behind a lock', () => {
       processes.run('lock', 'busy', '--timeout', '1', '-E', '99', '--', 'echo', 'never'),
     ]);
     expect([now.code, late.code, now.out + late.out]).toEqual([1, 99, '']);
-    expect(late.err).toContain('/locks/busy was not acquired in 1s: another process holds it');
+    expect(stable(late.err).split('\n').at(-1)).toMatchInlineSnapshot(
+      `"error: /locks/busy was not acquired in 1s: another process holds it"`,
+    );
     holder.kill('SIGTERM');
     expect((await holder.ended).code).toBe(143);
   }, 40_000);
@@ -97,7 +100,9 @@ describe('a command behind a lock', () => {
     await rig.client.delete('/locks/taken', { recursive: true });
     const { code, out, err } = await holder.ended;
     expect([code, out]).toEqual([123, expect.stringContaining('told')]);
-    expect(err).toContain('the lock /locks/taken may be lost');
+    expect(stable(err).split('\n').at(-2)).toMatchInlineSnapshot(
+      `"error: the lock /locks/taken may be lost: sh was ended"`,
+    );
   }, 40_000);
 
   it('waits for a cluster that answers nobody, and runs once it does', async () => {

@@ -5,6 +5,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { TestCluster } from '../support/cluster.js';
 import { until } from '../support/drill.js';
+import { stable } from '../support/process-output.js';
 import { Processes } from '../support/processes.js';
 
 const NO_QUORUM = 3;
@@ -26,7 +27,7 @@ afterAll(async () => {
 });
 
 // Five at a time: each waits for most of its time.
-it.concurrent.each([
+it.concurrent.for([
   ['lock', '-n', 'nightly', '--', 'echo', 'never'],
   ['lock', 'nightly', '--timeout', '1s', '--', 'echo', 'never'],
   ['wait', 'web', '--timeout', '1s'],
@@ -40,18 +41,18 @@ it.concurrent.each([
   ['namespace', 'list'],
   ['access', 'token', 'revoke', 'ci'],
   ['access', 'explain', 'me', 'read', '/'],
-])('%s %s %s', { timeout: 60_000 }, async (...line) => {
+])('%s %s %s', { timeout: 60_000 }, async (line, { expect }) => {
   const { code, out, err } = await processes.run(...line);
-  expect(err).toContain(
-    'no quorum at r1: r1 answers, but knows of no leader with a majority behind it now',
-  );
-  expect(err).not.toMatch(/holds it|no service|no instance|no member/);
+  // The error and its remedy; progress lines before them depend on timing.
+  expect(stable(err).split('\n').slice(-2).join('\n')).toMatchSnapshot(line.join(' '));
   expect([code, out]).toEqual([NO_QUORUM, '']);
 });
 
 it('a server that was never on the roll has not left it', async () => {
   const { code, err } = await processes.run('register', 'web', '--port', '9', '--', 'sleep', '1');
-  expect(err).toContain('web: was never registered, sleep ended with 0');
+  expect(stable(err).split('\n').at(-1)).toMatchInlineSnapshot(
+    `"rollcall: web: was never registered, sleep ended with 0"`,
+  );
   expect(code).toBe(0);
 }, 30_000);
 
@@ -59,9 +60,13 @@ it('status and doctor advise nothing that would disturb the other member, should
   for (const command of ['status', 'doctor']) {
     const { code, out, err } = await processes.run(command);
     expect(code).toBe(NO_QUORUM);
-    expect(out + err).toMatch(/see on (their machines|its machine) whether/);
     expect(out + err).not.toMatch(/restart|empty/);
   }
+  expect(stable((await processes.run('status')).err)).toMatchSnapshot('status');
+  const { out } = await processes.run('doctor', '-o', 'json');
+  const { findings } = JSON.parse(out) as { findings: { check: string; remedy: string }[] };
+  const ofCluster = findings.filter(({ check }) => ['quorum', 'members'].includes(check));
+  expect(ofCluster.map(({ remedy }) => remedy)).toMatchSnapshot('doctor');
 }, 30_000);
 
 it('a lock that is waited for without a limit is waited for, and what is missing is said', async () => {

@@ -12,7 +12,9 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import { TestCluster } from '../support/cluster.js';
 import { until } from '../support/drill.js';
+import { mentioning } from '../support/errors.js';
 import { freePorts } from '../support/ports.js';
+import { DURATION, MEMBER_NAME, numbersIn, OPERATOR, stable } from '../support/process-output.js';
 import { type Ended, type Process, Processes } from '../support/processes.js';
 
 const processes = new Processes();
@@ -59,13 +61,29 @@ async function lines(...args: string[]): Promise<string[]> {
   return out.split('\n').slice(0, -1);
 }
 
+interface WhyRow {
+  readonly onRoll: boolean;
+  readonly explanation: string[];
+  readonly departures: { readonly reason: string }[];
+}
+
+/** The result of `why` once `isReady` accepts it. */
+function whyOnce(id: string, isReady: (row: WhyRow) => boolean): Promise<WhyRow> {
+  return until(async () => {
+    const row = JSON.parse((await lines('why', `web/${id}`, '-o', 'json')).join('\n')) as WhyRow;
+    return isReady(row) && row;
+  }, `the state of ${id}`);
+}
+
 /** What `why` says once the instance is gone. */
 async function whyGone(id: string): Promise<string[]> {
-  return until(async () => {
-    const said = await lines('why', `web/${id}`);
-    return said[0] === `web/${id} is not registered.` && said;
-  }, `${id} leaves`);
+  await whyOnce(id, ({ onRoll }) => !onRoll);
+  return lines('why', `web/${id}`);
 }
+
+/** Replaces what varies in an explanation: ages, members, and the user and host of the operator. */
+const explained = (line = ''): string =>
+  stable(line, { operator: OPERATOR, member: MEMBER_NAME, duration: DURATION });
 
 async function sessionOf(id: string): Promise<string> {
   const { out } = await run('why', `web/${id}`);
@@ -75,8 +93,9 @@ async function sessionOf(id: string): Promise<string> {
 it('saves a backup to standard output by whatever name, and says so beside it', async () => {
   for (const name of ['-', '/dev/stdout']) {
     const { code, out, err } = await run('backup', 'save', name);
-    expect([code, err]).toEqual([0, expect.stringMatching(/^saved rollcall at revision/)]);
-    expect(out).not.toContain('saved');
+    expect(code).toBe(0);
+    expect(stable(err, { n: /\d+(\.\d+)?( \w*B\b)?/g })).toMatchSnapshot(name);
+    expect(out).not.toContain(err.trim());
   }
 });
 
@@ -100,83 +119,106 @@ it('ends when it is asked once, though nobody reads the pipe that a backup goes 
 describe('why', () => {
   it('tells a regular end', async () => {
     registrars.get('closed')!.kill('SIGINT');
-    const [, left, was, advice] = await whyGone('closed');
-    expect(left).toMatch(/^It left \S+ ago \(.+\), revision \d+: it deregistered itself/);
-    expect(was).toContain(`127.0.0.1:${ports[0]}`);
-    expect(advice).toContain('look for a deploy, a scale-down or a crash');
+    const said = await whyGone('closed');
+    expect(said[2]).toContain(`127.0.0.1:${ports[0]}`);
+    expect(explained(said.join('\n'))).toMatchInlineSnapshot(`
+      "web/closed is not registered.
+      It left <duration> ago (<time>), revision <revision>: it deregistered itself or closed its session: its process was stopped, or the command that \`rollcall register\` ran has ended (session <session>, last attached through <member>).
+      It was at 127.0.0.1:<port>, and had joined at revision <revision>.
+      Advice: if that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` says how its command ended."
+    `);
   }, 30_000);
 
   it('tells a killed process by its connection and its grace', async () => {
     registrars.get('killed')!.kill('SIGKILL');
     const [, left] = await whyGone('killed');
-    expect(left).toContain('did not come back within its grace of 300ms');
-    expect(left).toMatch(/last attached through r[123]/);
+    expect(left).toContain('300ms');
+    expect(explained(left)).toMatchInlineSnapshot(
+      `"It left <duration> ago (<time>), revision <revision>: its connection closed and did not come back within its grace of <duration> (session <session>, last attached through <member>)."`,
+    );
   }, 30_000);
 
   it('tells a hung process by the time without a sign of life', async () => {
     registrars.get('hung')!.kill('SIGSTOP');
     const [, left] = await whyGone('hung');
     registrars.get('hung')!.kill('SIGKILL');
-    expect(left).toContain('expired: no sign of life for 4s, last attached through r');
+    expect(left).toMatch(/\b4s\b/);
+    expect(explained(left)).toMatchInlineSnapshot(
+      `"It left <duration> ago (<time>), revision <revision>: its session <session> expired: no sign of life for <duration>, last attached through <member>."`,
+    );
   }, 30_000);
 
   it('tells a client that deregistered it', async () => {
     await using client = connect(processes.endpoints);
     await client.deregister('web', 'removed');
     const [, left] = await whyGone('removed');
-    expect(left).toContain(': a client deregistered it');
+    expect(explained(left)).toMatchInlineSnapshot(
+      `"It left <duration> ago (<time>), revision <revision>: a client deregistered it."`,
+    );
   }, 30_000);
 
   it('tells the operator who took it off, why, and that the id is kept off', async () => {
     const act = ['deregister', 'web/taken-off', '--for', '1h', '--reason', 'bad build'];
     const [would] = await lines(...act, '--dry-run');
-    expect(would).toMatch(
-      /^web\/taken-off would be deregistered; its id is refused until .+ \(1h\)$/,
+    expect(would).toMatch(/\b1h\b/);
+    expect(explained(would)).toMatchInlineSnapshot(
+      `"web/taken-off would be deregistered; its id is refused until <time> (<duration>)"`,
     );
     await lines(...act);
     const [, word, left] = await whyGone('taken-off');
-    expect(word).toMatch(/^An operator keeps it from registering, until .+"bad build"/);
-    expect(left).toContain('deregistered it: "bad build"');
+    expect(explained(word)).toMatchInlineSnapshot(
+      `"An operator keeps it from registering, until <time> (<duration>) (<operator>, "bad build", revision <revision>); undo it with \`rollcall undrain web/taken-off\`."`,
+    );
+    expect(explained(left)).toMatchInlineSnapshot(
+      `"It left <duration> ago (<time>), revision <revision>: <operator> deregistered it: "bad build"."`,
+    );
     const { code } = await register('taken-off', ports[4]!).ended;
     expect(code).not.toBe(0);
     const [lifted] = await lines('undrain', 'web/taken-off');
-    expect(lifted).toMatch(/may register again; its id was refused by .+: "bad build", revision/);
+    expect(explained(lifted)).toMatchInlineSnapshot(
+      `"web/taken-off may register again; its id was refused by <operator>: "bad build", revision <revision>"`,
+    );
   }, 30_000);
 
   it('tells the operator who ended its session', async () => {
     const session = await sessionOf('revoked');
     const act = ['sessions', 'revoke', session, '--reason', 'runaway'];
     const [would, whom] = await lines(...act, '--dry-run');
-    expect(would).toContain('would be revoked: 1 node goes, 1 instance among them');
-    expect(whom).toMatch(/^web: \d of \d remain UP; \d+ subscribers?$/);
+    expect(stable(would, { label: /\(.*\)/g })).toMatchInlineSnapshot(
+      `"session <session> <label> would be revoked: 1 node goes, 1 instance among them"`,
+    );
+    expect(whom).toMatch(/^web: \D*\d\D+\d\b.*UP\D+\d+/);
     const [done] = await lines(...act);
-    expect(done).toContain(`session ${session} (`);
+    expect(done).toContain(session);
     const [, left] = await whyGone('revoked');
-    expect(left).toContain(`ended its session ${session}: "runaway"`);
-    expect((await run(...act)).err).toContain('it has ended, or never existed');
+    expect(left).toEqual(mentioning(session, '"runaway"'));
+    expect(stable((await run(...act)).err)).toMatchInlineSnapshot(`
+      "error: no session <session>: it has ended, or never existed
+        remedy: list them with \`rollcall sessions\`"
+    `);
   }, 30_000);
 
   it('tells a takeover, and that the place was kept', async () => {
     register('replaced', ports[IDS.length]!, '--takeover');
     const said = await until(async () => {
-      const all = await lines('why', 'web/replaced');
+      const { departures, explanation } = await whyOnce('replaced', ({ onRoll }) => onRoll);
       // On a busy machine the first one may have registered anew itself, which replaces it too.
-      return all.some((line) => line.includes('another registration')) && all;
+      const isTakenOver = explanation[0]!.includes(`127.0.0.1:${ports[IDS.length]}`);
+      return isTakenOver && departures.at(-1)?.reason === 'replaced' && explanation;
     }, 'the takeover');
-    expect(said[0]).toContain(`is registered: UP at 127.0.0.1:${ports[IDS.length]}`);
-    expect(said[1]).toMatch(/another registration \(at \S+\) took its id\.$/);
-    expect(said).toContain('Its place in the order was kept.');
+    expect(explained(said.slice(0, 3).join('\n'))).toMatchInlineSnapshot(`
+      "web/replaced is registered: UP at 127.0.0.1:<port>, for <duration> (since <time>), revision <revision>; session <session>.
+      It was replaced <duration> ago (<time>), revision <revision>: another registration (at 127.0.0.1:<port>) took its id.
+      Its place in the order was kept."
+    `);
   }, 30_000);
 
   it('tells who came back, and gives scripts the record', async () => {
     registrars.set('closed', register('closed', ports[0]!));
-    const said = await until(async () => {
-      const all = await lines('why', 'web/closed');
-      return all[0]!.includes('is registered') && all;
-    }, 'it comes back');
-    expect(said.join('\n')).toMatch(/It came back \S+ later, at /);
-    const { out } = await run('why', 'web/closed', '-o', 'json');
-    const row = JSON.parse(out) as { onRoll: boolean; departures: { reason: string }[] };
+    const row = await whyOnce('closed', ({ onRoll }) => onRoll);
+    expect(explained(row.explanation[2])).toMatchInlineSnapshot(
+      `"It came back <duration> later, at <time>."`,
+    );
     expect(row.onRoll).toBe(true);
     expect(row.departures.map(({ reason }) => reason)).toEqual(['closed']);
   }, 30_000);
@@ -184,16 +226,27 @@ describe('why', () => {
   it('of nobody known says who is near, and how far the record reaches', async () => {
     const { code, err } = await run('why', 'web/kiled');
     expect(code).toBe(1);
-    expect(err).toContain('no instance web/kiled; did you mean web/killed?');
-    expect(err).toContain('keeps the last 50 registrations that ended');
-    expect((await run('why', 'wbe/here')).err).toContain("no service 'wbe'; did you mean web?");
+    // How many departures are recorded depends on the load.
+    expect(stable(err, { duration: DURATION, n: /\b(?!50\b)\d+\b/g })).toMatchInlineSnapshot(`
+      "error: no instance web/kiled; did you mean web/killed?
+        The record of web keeps the last 50 registrations that ended; it holds <n>, the oldest of <duration> ago.
+        remedy: list them with \`rollcall instances web\`, and who left with \`rollcall why web\`"
+    `);
+    expect(stable((await run('why', 'wbe/here')).err)).toMatchInlineSnapshot(`
+      "error: no service 'wbe'; did you mean web?
+        No instance has left wbe lately.
+        remedy: list them with \`rollcall services\`; a new one is there once its first server has registered"
+    `);
   }, 30_000);
 
   it('of a service that nobody knows, `wait` says so once, and sends nobody to it', async () => {
-    const { code, err } = await run('wait', 'nope', '--timeout', '1s');
+    const { code, err } = await run('wait', 'nope', '--timeout', '3s');
     expect(code).toBe(124);
-    expect(err.match(/no service 'nope'/g)).toHaveLength(1);
-    expect(err.match(/0 of 1 UP/g)).toHaveLength(1);
+    expect(stable(err)).toMatchInlineSnapshot(`
+      "nope: 0 of 1 UP
+      error: no service 'nope', after 3s
+        remedy: list them with \`rollcall services\`; a new one is there once its first server has registered"
+    `);
     expect(err).not.toContain('rollcall instances nope');
   }, 30_000);
 });
@@ -204,34 +257,52 @@ describe('drain', () => {
     await watch.until(({ lines: shown }) => shown[0]);
     const act = ['drain', 'web/here', '--reason', 'new disk', '--for', '10m'];
     const [would, whom] = await lines(...act, '--dry-run');
-    expect(would).toMatch(/^web\/here would be drained until .+ \(10m\)$/);
-    expect(whom).toBe('web: 2 of 3 remain UP; 1 subscriber');
+    expect(would).toMatch(/\b10m\b/);
+    expect(explained(would)).toMatchInlineSnapshot(
+      `"web/here would be drained until <time> (<duration>)"`,
+    );
+    expect(whom).toMatchInlineSnapshot(`"web: 2 of 3 remain UP; 1 subscriber"`);
     const [done, then] = await lines(...act);
-    expect(done).toMatch(/^web\/here drained until .+ \(10m\), revision \d+$/);
+    expect(done).toMatch(/\b10m\b/);
+    expect(explained(done)).toMatchInlineSnapshot(
+      `"web/here drained until <time> (<duration>), revision <revision>"`,
+    );
     expect(then).toBe(whom);
     await watch.until(({ lines: shown }) => shown.find((line) => line.includes('DRAINING')));
-    expect((await lines('why', 'web/here'))[0]).toContain('DRAINING by an operator');
-    expect((await lines('undrain', 'web/here'))[0]).toContain('it was drained by');
+    expect(explained((await lines('why', 'web/here'))[0])).toMatchInlineSnapshot(
+      `"web/here is registered: DRAINING by an operator at 127.0.0.1:<port>; its own state is UP, for <duration> (since <time>), revision <revision>; session <session>."`,
+    );
+    expect(explained((await lines('undrain', 'web/here'))[0])).toMatchInlineSnapshot(
+      `"web/here undrained; it was drained by <operator>: "new disk", revision <revision>"`,
+    );
     const again = await run('undrain', 'web/here');
     expect(again.code).toBe(1);
-    expect(again.err).toContain('web/here is not drained: nothing to undo');
+    expect(stable(again.err)).toMatchInlineSnapshot(`
+      "error: web/here is not drained: nothing to undo
+        remedy: see \`rollcall services show web\`"
+    `);
   }, 30_000);
 
   it('leaves somebody UP unless it is forced', async () => {
     const all = ['web/here', 'web/closed', 'web/replaced'];
     const { code, err } = await run('drain', ...all, '--reason', 'x');
     expect(code).toBe(1);
-    expect(err).toContain('would drain all 3 instances that are UP: web: 0 of 3 remain UP');
+    expect(stable(err)).toMatchInlineSnapshot(`
+      "error: this would drain all 3 instances that are UP: web: 0 of 3 remain UP; 1 subscriber
+        remedy: start other instances first, or add --force"
+    `);
     expect(err).toContain('--force');
-    expect((await lines('drain', ...all, '--reason', 'x', '--force')).at(-1)).toContain('0 of 3');
+    const forced = await lines('drain', ...all, '--reason', 'x', '--force');
+    expect(numbersIn(forced.at(-1)).slice(0, 2)).toEqual([0, 3]);
     await lines('undrain', ...all);
   }, 30_000);
 
   it('changes nothing when one name was never heard of', async () => {
     const { code, err } = await run('drain', 'web/here', 'web/her', '--reason', 'x');
     expect(code).toBe(1);
-    expect(err).toContain('no instance web/her; did you mean web/here?');
-    expect((await lines('why', 'web/here'))[0]).toContain(': UP at');
+    expect(err).toMatch(/web\/her\b.*web\/here\b/);
+    const why = await whyOnce('here', () => true);
+    expect(why).toMatchObject({ instance: { state: 'UP' }, override: null });
   }, 30_000);
 });
 
@@ -239,15 +310,22 @@ describe('services and sessions', () => {
   it('settings are compared and set, and their difference is shown', async () => {
     const set = ['services', 'set', 'web', '--minimum-healthy', '50%', '--field', 'x-owner=ann'];
     const would = await lines(...set, '--dry-run');
-    expect(would.slice(0, 2)).toEqual([
-      'minimum healthy: none -> 50%',
-      'field x-owner: unset -> "ann"',
-    ]);
-    expect((await lines(...set)).at(-1)).toMatch(
-      /^web: \d+ subscribers? (is|are) told; version \d+/,
+    expect(would.slice(0, 2)).toMatchInlineSnapshot(`
+      [
+        "minimum healthy: none -> 50%",
+        "field x-owner: unset -> "ann"",
+      ]
+    `);
+    // The watch of an earlier test is the subscriber.
+    expect(stable((await lines(...set)).at(-1))).toMatchInlineSnapshot(
+      `"web: 1 subscriber is told; version 1, revision <revision>"`,
     );
     // What stands already is not written again: no version, no entry in the audit, nobody told.
-    expect(await lines(...set)).toEqual(['web: nothing to change; still version 1']);
+    expect(await lines(...set)).toMatchInlineSnapshot(`
+      [
+        "web: nothing to change; still version 1",
+      ]
+    `);
     const { code, err } = await run(
       'services',
       'set',
@@ -261,8 +339,10 @@ describe('services and sessions', () => {
     expect(err).toContain('BAD_VERSION');
     await lines('services', 'set', 'web', '--unset', 'x-owner');
     const shown = await lines('services', 'show', 'web');
-    expect(shown.join('\n')).toMatch(/minimum healthy +50%/);
-    expect(shown.join('\n')).toMatch(/left lately .*\d+ closed/);
+    expect(shown.find((line) => line.includes('50%'))?.replace(/ +/g, ' ')).toMatchInlineSnapshot(
+      `"minimum healthy 50%"`,
+    );
+    expect(shown.join('\n')).toMatch(/\d+ closed/);
   }, 30_000);
 
   it('that several operators set at the same time all stand', async () => {

@@ -14,6 +14,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeEach, expect, it, onTestFinished } from 'vitest';
 import { withOneMember } from '../support/one-member.js';
+import { stable } from '../support/process-output.js';
 
 const PATIENCE = { timeout: 15_000, interval: 25 };
 let folder: string;
@@ -88,8 +89,10 @@ it('takes a service that is not there for one that may come, and says so', async
     template('shpo').split(':')[0]!,
   );
   expect({ code, out }).toEqual({ code: 0, out: '' });
-  expect(err).toContain('nobody is registered as shpo');
-  expect(err).toContain('did you mean shop?');
+  expect(stable(err)).toMatchInlineSnapshot(`
+    "rollcall: nobody is registered as shpo: files are written without it
+    no service 'shpo'; did you mean shop?"
+  `);
 }, 60_000);
 
 it('shows what a template makes, and says when the command failed', async () => {
@@ -99,7 +102,15 @@ it('shows what a template makes, and says when the command failed', async () => 
   expect(shown).toMatchObject({ code: 0, out: 'a ' });
   const failed = await processes.run('render', '--once', place, '--exec', 'exit 7');
   expect(failed.code).toBe(1);
-  expect(failed.err).toContain('exit 7 ended with 7');
+  expect(
+    stable(failed.err)
+      .split('\n')
+      .filter((line) => line.includes('exit 7')),
+  ).toMatchInlineSnapshot(`
+    [
+      "error: exit 7 ended with 7",
+    ]
+  `);
   expect(read('shown')).toBe('a ');
 }, 60_000);
 
@@ -109,15 +120,25 @@ it('refuses what cannot be meant', async () => {
   const refused = async (...places: string[]) => {
     const { code, err } = await processes.run('render', '--once', ...places);
     expect(code).toBe(2);
-    return err;
+    return stable(err);
   };
-  expect(await refused(`${path}:${path}`)).toContain('would be written over');
-  expect(await refused(place, place)).toContain('would be written over');
-  expect(await refused(`${place}:more`)).toContain('is not TEMPLATE or TEMPLATE:OUT');
+  expect(await refused(`${path}:${path}`)).toMatchInlineSnapshot(`
+    "error: <tmp>/wrong.in would be written over: it is a template, or made by another
+      remedy: give each template a file of its own"
+  `);
+  expect(await refused(place, place)).toMatchInlineSnapshot(`
+    "error: <tmp>/wrong would be written over: it is a template, or made by another
+      remedy: give each template a file of its own"
+  `);
+  expect(await refused(`${place}:more`)).toMatchInlineSnapshot(`
+    "error: "<tmp>/wrong.in:<tmp>/wrong:more" is not TEMPLATE or TEMPLATE:OUT
+      remedy: name one file or two"
+  `);
   writeFileSync(path, '{{#service web}}\n{{adress}}\n{{/service web}}');
-  expect(await refused(place)).toContain(
-    'line 2: servers have no field "adress"; did you mean address?',
-  );
+  expect(await refused(place)).toMatchInlineSnapshot(`
+    "error: <tmp>/wrong.in: line 2: servers have no field "adress"; did you mean address?
+      remedy: see \`rollcall render --help\`"
+  `);
   const missing = await processes.run('render', '--once', at('nothing'));
   expect(missing).toMatchObject({ code: 1 });
   expect(missing.err).toContain('no such file');

@@ -10,6 +10,8 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { connect } from '../../src/client/index.js';
 import { MAIN, TestCluster } from '../support/cluster.js';
 import { until } from '../support/drill.js';
+import { mentioning } from '../support/errors.js';
+import { stable } from '../support/process-output.js';
 import { type Ended, Process, Processes } from '../support/processes.js';
 
 const processes = new Processes();
@@ -68,9 +70,10 @@ describe('data', () => {
 
   it('is replaced only at the version that was named', async () => {
     await lines('create', '/counter', '0');
-    expect(await lines('set', '/counter', '1', '--version', '0')).toEqual([
-      expect.stringMatching(/^\/counter version 1, revision \d+$/),
-    ]);
+    const set = await lines('set', '/counter', '1', '--version', '0');
+    expect(stable(set.join('\n'))).toMatchInlineSnapshot(
+      `"/counter version 1, revision <revision>"`,
+    );
     const { code, err } = await tree('set', '/counter', '2', '--version', '0');
     expect(code).toBe(1);
     expect(err).toContain('BAD_VERSION');
@@ -93,7 +96,9 @@ describe('nodes', () => {
     ]);
     const { out, err } = await tree('ls', '/jobs/open', '--limit', '1');
     expect(out).toBe('j-0000000000\n');
-    expect(err).toContain('only the first 1 are shown');
+    expect(stable(err)).toMatchInlineSnapshot(
+      `"only the first 1 are shown: raise --limit to see more"`,
+    );
     const long = await lines('ls', '-l', '/jobs/open');
     expect(long[1]).toMatch(/^persistent +0 +1 +0 +\d+ +- +\S+ +j-0000000000$/);
   }, 20_000);
@@ -117,7 +122,10 @@ describe('nodes', () => {
     expect(stat.find((line) => line.startsWith('owner'))).toMatch(/session 0x/);
     writeFileSync(over, '');
     expect((await holder.ended).code).toBe(7);
-    expect((await tree('get', '/e')).err).toContain('no node /e');
+    expect(stable((await tree('get', '/e')).err)).toMatchInlineSnapshot(`
+      "error: no node /e
+        remedy: see what is there with \`rollcall tree ls /\`"
+    `);
   }, 20_000);
 
   it('that are ephemeral without a command live until Ctrl-C', async () => {
@@ -141,7 +149,8 @@ describe('nodes', () => {
         NODE_OPTIONS: `--import=${first}`,
       };
       expect(await new Process(line, env).ended).toMatchObject({ code: 0 });
-      expect((await tree('get', path)).err).toContain(`no node ${path}`);
+      await using client = connect(cluster.endpoints);
+      expect(await client.get(path)).toBeUndefined();
     },
   );
 
@@ -153,14 +162,21 @@ describe('nodes', () => {
     await processes.run('sessions', 'revoke', String(owner), '--reason', 'drill');
     const { code, err } = await holder.ended;
     expect(code).toBe(1);
-    expect(err).toContain('/held is gone: ');
+    // The cause depends on whether it first sees the node or the session end.
+    expect(stable(err, { cause: /(?<=\/held[^:\n]*: ).*/g })).toMatchInlineSnapshot(`
+      "rollcall: created /held, until this command ends
+      error: /held is gone: <cause>"
+    `);
   }, 30_000);
 
   it('that are not there are answered with what is near', async () => {
-    expect((await tree('get', '/stmp')).err).toContain('no node /stmp; did you mean /stamp?');
+    expect((await tree('get', '/stmp')).err).toEqual(mentioning('/stmp', '/stamp'));
     const { code, err } = await tree('ls', '/jops/open');
     expect(code).toBe(1);
-    expect(err).toContain("no node /jops/open: / has no 'jops'; did you mean /jobs?");
+    expect(stable(err)).toMatchInlineSnapshot(`
+      "error: no node /jops/open: / has no 'jops'; did you mean /jobs?
+        remedy: see what is there with \`rollcall tree ls /\`"
+    `);
   }, 20_000);
 });
 
@@ -184,26 +200,36 @@ describe('what stood before', () => {
     const revision = String(before.revision);
     await lines('restore', path, revision, '--reason', 'it was');
     expect((await client.get(path))?.data.toString()).toBe('{\n"rps": 1\n}');
-    expect(await lines('restore', path, revision)).toEqual([expect.stringContaining('has that')]);
+    expect(stable((await lines('restore', path, revision)).join('\n'))).toMatchInlineSnapshot(
+      `"/settings/limits has that value, since revision <revision>"`,
+    );
     expect((await values())[1]).toMatchObject({ end: { reason: 'not used', deleted: true } });
-    expect((await lines('history', path, '--forget', revision))[0]).toContain('1 earlier value');
-    expect((await lines('history', path, '--forget'))[0]).toContain('1 earlier value');
+    expect(stable((await lines('history', path, '--forget', revision))[0])).toMatchInlineSnapshot(
+      `"/settings/limits: 1 earlier value erased, revision <revision>"`,
+    );
+    expect(stable((await lines('history', path, '--forget'))[0])).toMatchInlineSnapshot(
+      `"/settings/limits: 1 earlier value erased, revision <revision>"`,
+    );
     expect(await values()).toHaveLength(1);
     expect((await tree('history', path, '--forget')).code).toBe(1);
-    expect((await tree('diff', path, '1')).err).toContain('no value of revision 1');
+    expect(stable((await tree('diff', path, '1')).err).split('\n')[0]).toMatchInlineSnapshot(
+      `"error: no value of revision <revision> is kept"`,
+    );
   }, 60_000);
 });
 
 describe('removing', () => {
   it('a subtree says first what would go, then goes at one revision', async () => {
     await lines('create', '/old/a/b', 'data', '--parents');
-    expect(await lines('rm', '-r', '/old', '--dry-run')).toEqual([
-      '/old would be removed: 3 nodes, 4 B',
-    ]);
+    expect(await lines('rm', '-r', '/old', '--dry-run')).toMatchInlineSnapshot(`
+      [
+        "/old would be removed: 3 nodes, 4 B",
+      ]
+    `);
     expect((await tree('rm', '/old')).err).toContain('-r');
-    expect(await lines('rm', '-r', '/old')).toEqual([
-      expect.stringMatching(/^\/old removed, 3 nodes, revision \d+$/),
-    ]);
+    expect(stable((await lines('rm', '-r', '/old')).join('\n'))).toMatchInlineSnapshot(
+      `"/old removed, 3 nodes, revision <revision>"`,
+    );
     expect((await tree('ls', '/old')).code).toBe(1);
   }, 20_000);
 
@@ -218,8 +244,12 @@ describe('removing', () => {
     }
     const { code, out, err } = await tree('rm', '-r', '/large');
     expect(code).toBe(0);
-    expect(err).toContain('removing it in parts');
-    expect(out).toMatch(/^\/large removed, 11012 nodes in \d+ changes, revision \d+\n$/);
+    expect(err.split('\n')[0]).toMatchInlineSnapshot(
+      `"too large for one revision: removing it in parts"`,
+    );
+    expect(stable(out, { n: /\b(?!11012\b)\d+\b/g })).toMatchInlineSnapshot(
+      `"/large removed, 11012 nodes in <n> changes, revision <n>"`,
+    );
     expect(await client.get('/large')).toBeUndefined();
   }, 60_000);
 });
@@ -251,7 +281,9 @@ describe('bounds', () => {
   it('of a subtree are set, shown where the bytes are, in the way, and lifted', async () => {
     await lines('create', '/team/a', 'x'.repeat(2048), '--parents');
     const set = await lines('quota', '/team', '--nodes', '3', '--bytes', '4K');
-    expect(set[0]).toMatch(/^\/team quota set, revision \d+: 2 of 3 nodes, 2\.0 KiB of 4\.0 KiB$/);
+    expect(stable(set[0])).toMatchInlineSnapshot(
+      `"/team quota set, revision <revision>: 2 of 3 nodes, 2.0 KiB of 4.0 KiB"`,
+    );
     const over = await tree('set', '/team/a', 'y'.repeat(5000));
     expect(over.code).toBe(1);
     expect(over.err).toContain('QUOTA_EXCEEDED');
@@ -264,7 +296,9 @@ describe('bounds', () => {
     }[];
     expect(usage.find(({ path }) => path === '/team')).toMatchObject({ nodes: 2, bytes: 2048 });
     expect(usage.find(({ path }) => path === '/team')!.quota).toMatchObject({ nodesMax: 3 });
-    expect((await lines('du', '/team/a')).at(-1)).toContain('within the quota of /team');
+    expect((await lines('du', '/team/a')).at(-1)).toMatchInlineSnapshot(
+      `"within the quota of /team: 2 of 3 nodes, 2.0 KiB of 4.0 KiB"`,
+    );
     await lines('quota', '/team', '--lift');
     await lines('set', '/team/a', 'y'.repeat(5000));
   }, 30_000);
@@ -274,7 +308,9 @@ describe('bounds', () => {
     expect(await lines('acl', '/closed')).toEqual(['world:anyone:ra']);
     expect((await tree('set', '/closed', 'y')).err).toContain('DENIED');
     const set = await lines('acl', '/closed', '--set', 'world:anyone:cdrwa', '--version', '0');
-    expect(set[0]).toMatch(/^\/closed access list version 1, revision \d+$/);
+    expect(stable(set[0])).toMatchInlineSnapshot(
+      `"/closed access list version 1, revision <revision>"`,
+    );
     await lines('set', '/closed', 'y');
     expect(await lines('acl', '/stamp')).toEqual(['world:anyone:cdrwa']);
   }, 30_000);
@@ -293,9 +329,9 @@ describe('a copy of a subtree into itself', () => {
     const command = `'${process.execPath}' '${MAIN}' --endpoints ${cluster.endpoints}`;
     const pipe = `${command} export /self | ${command} import - --to /self/copy`;
     const copied = execFileSync('sh', ['-c', pipe], { encoding: 'utf8', timeout: 40_000 });
-    expect(copied).toMatch(/^2002 nodes created/);
+    expect(stable(copied)).toMatchInlineSnapshot(`"2002 nodes created"`);
     const self = `zk://127.0.0.1:${cluster.member('r1').zookeeperPort}/self`;
     const again = await processes.run('tree', 'import', '--from', self, '--to', '/self/again');
-    expect(again.out).toMatch(/^4004 nodes created/);
+    expect(stable(again.out)).toMatchInlineSnapshot(`"4004 nodes created"`);
   }, 90_000);
 });

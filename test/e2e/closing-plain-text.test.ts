@@ -11,6 +11,7 @@ import { secureContextOf } from '../../src/client/core/secure-context.js';
 import { connect } from '../../src/client/index.js';
 import { TestCluster } from '../support/cluster.js';
 import { figure, until } from '../support/drill.js';
+import { errorWith } from '../support/errors.js';
 import { LiveRoll } from '../support/live-roll.js';
 import { Processes } from '../support/processes.js';
 import { WriteLoad } from '../support/write-load.js';
@@ -79,5 +80,5 @@ test('member by member, from accept over prefer to require', async () => {
   figure('writes acknowledged while members changed to TLS', load.count);
   const forgotten = connect(endpoints, { tls: false, failFast: true });
   onEnd(() => forgotten.close());
-  await expect(forgotten.get('/')).rejects.toThrow(/this member speaks TLS only/);
+  await expect(forgotten.get('/')).rejects.toThrow(errorWith('UNAUTHENTICATED', 'ROLLCALL_CA'));
 }, 300_000);

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import { freeBasePort, freePorts } from '../support/ports.js';
+import { exitMessage, stable } from '../support/process-output.js';
 import { Process } from '../support/processes.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'rollcall-configuration-'));
@@ -64,22 +65,19 @@ test('a check tells all problems at once and ends with 1; serve refuses with 2',
   const serve = await start(['serve', '--config', path]).ended;
   expect(serve.code).toBe(2);
   for (const { err } of [check, serve]) {
-    expect(err).toContain(`${path}:1: nmae is not a setting; did you mean name?`);
-    expect(err).toContain(`${path}:2: client-port must be a port from 1 to 65535, not -1`);
-    expect(err).toContain('--name is required');
-    expect(err).toContain('--data is required');
+    expect(stable(err)).toMatchSnapshot();
     expect(err).not.toMatch(/^\s+at /m);
   }
 });
 
 test.each([
-  ['below a file', () => join(file('file', []), 'data'), 'is not a folder'],
-  ['in a folder that nobody can write to', () => '/proc/rollcall', '/proc/rollcall'],
-])('data %s: serve ends with 1, and says so', async (_where, place, problem) => {
+  ['below a file', () => join(file('file', []), 'data')],
+  ['in a folder that nobody can write to', () => '/proc/rollcall'],
+])('data %s: serve ends with 1, and says so', async (_where, place) => {
   const path = file('place.yaml', ['name: r1', `data: ${place()}`, ...MEMBERS]);
   const { code, err } = await start(['serve', '--config', path]).ended;
   expect(code).toBe(1);
-  expect(err).toContain(problem);
+  expect(stable(exitMessage(err))).toMatchSnapshot();
   expect(err).not.toMatch(/^\s+at /m);
 });
 

@@ -8,6 +8,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../src/client/index.js';
 import { TestCluster, type TestMember } from '../support/cluster.js';
 import { until } from '../support/drill.js';
+import { exitMessage, logEvents, stable } from '../support/process-output.js';
 import { WriteLoad } from '../support/write-load.js';
 
 const NONE = { lost: [], twice: [], unwanted: [] };
@@ -25,7 +26,7 @@ test('C10: a member with a damaged log is refilled while the others serve', asyn
 
   cluster.start(damaged.name);
   await cluster.untilReady(damaged.name);
-  expect(cluster.member(damaged.name).log).toContain('in quarantine');
+  expect(logEvents(cluster.member(damaged.name).log)).toContain('quarantine.began');
   expect(existsSync(join(damaged.dataDir, 'quarantine.json'))).toBe(false);
   expect(readdirSync(damaged.dataDir).some((file) => file.startsWith('damaged-log-'))).toBe(true);
   const role = () => roleOf(client, damaged.name);
@@ -51,7 +52,10 @@ test('C12: a member that may have lost its vote does not start, and names the re
   cluster.start(damaged.name);
   expect((await cluster.exited(damaged.name)).code).not.toBe(0);
   const { log } = cluster.member(damaged.name);
-  expect(log).toMatch(/a vote may be lost.*empty its data directory, and add it as a new one/s);
+  expect(stable(exitMessage(log), { damage: /(?<=CORRUPT: )[^;]*/g })).toMatchInlineSnapshot(`
+    "error: CORRUPT: <damage>; a vote may be lost with it: remove this member from the cluster, empty its data directory, and add it as a new one
+      remedy: a member found damaged data and does not serve it: see its log"
+  `);
   await client.create('/b', '');
 }, 60_000);
 

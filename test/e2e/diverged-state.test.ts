@@ -10,6 +10,7 @@ import { type Client, connect } from '../../src/client/index.js';
 import { TestCluster } from '../support/cluster.js';
 import { divergeMember } from '../support/diverge-member.js';
 import { figure, seconds, until } from '../support/drill.js';
+import { logEvents } from '../support/process-output.js';
 import { WriteLoad } from '../support/write-load.js';
 
 const NONE = { lost: [], twice: [], unwanted: [] };
@@ -30,9 +31,9 @@ test('C11: a row and its digest changed together: found, fenced, refetched, serv
   cluster.start(member.name);
   const { pid } = cluster.member(member.name);
   const log = () => cluster.member(member.name).log;
-  await until(() => log().includes('fenced: the state differs from the majority'), 'it is found');
+  await until(() => logEvents(log()).includes('member.fenced'), 'it is found');
   const foundMs = performance.now() - startMs;
-  await until(() => log().includes('starts again in place'), 'it begins anew');
+  await until(() => logEvents(log()).includes('member.restarted'), 'it begins anew');
   await cluster.untilReady(member.name);
   const readyMs = performance.now() - startMs;
   figure('a state that differs: from the start of the process to being fenced', seconds(foundMs));
@@ -43,7 +44,7 @@ test('C11: a row and its digest changed together: found, fenced, refetched, serv
   await load.stop();
   expect(load.failures).toEqual([]);
   expect(cluster.member(member.name).pid).toBe(pid);
-  expect(log()).toContain('in quarantine');
+  expect(logEvents(log())).toContain('quarantine.began');
   expect(existsSync(join(member.dataDir, 'quarantine.json'))).toBe(false);
   expect(
     readdirSync(member.dataDir).filter((file) => file.startsWith('damaged-state-')),

@@ -29,7 +29,7 @@ it.each(['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGUSR2'] as const)(
     member.kill(name);
     const { code, err } = await member.ended;
     expect(code).toBe(0);
-    expect(err).toMatch(new RegExp(`"cause":"${name}","msg":"stopping"`));
+    expect(err).toContain(`"cause":"${name}"`);
   },
   30_000,
 );

@@ -18,6 +18,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import { TestCluster } from '../support/cluster.js';
 import { freeBasePort } from '../support/ports.js';
+import { numbersIn, stable } from '../support/process-output.js';
 import { Process } from '../support/processes.js';
 
 function temporaryFolder(): string {
@@ -59,7 +60,7 @@ test('dev is ready, tells where, and leaves nothing behind', async () => {
   const dev = start(folder, 'dev', '--base-port', String(base));
   const line = await dev.until(readyLine);
   const endpoints = [base, base + 10, base + 20].map((port) => `127.0.0.1:${port}`).join();
-  expect(line).toMatch(new RegExp(`^ready  ${endpoints}  in \\d+\\.\\d s$`));
+  expect(line).toMatch(new RegExp(`^ready  ${endpoints} .*\\d+\\.\\d s$`));
   expect(readFileSync(join(folder, '.rollcall', 'endpoint'), 'utf8').trim()).toBe(endpoints);
   const guests = [0, 1, 2].map((i) => `127.0.0.1:${2181 + base - 8655 + i}`).join();
   await dev.until(({ lines }) => lines.find((line) => line === `zookeeper  ${guests}`));
@@ -92,7 +93,7 @@ test('the demonstration shows a bad version that gets some users, and is taken b
   const demo = start(folder, 'dev', '--demo', '--release', '--base-port', base);
   const line = (text: string) => demo.until(({ lines }) => lines.find((one) => one.includes(text)));
   await line('version=8 has 5 % of the users');
-  expect(await line('nobody gets version=8 any more')).toMatch(/it failed \d+ of \d+ calls/);
+  expect(await line('nobody gets version=8 any more')).toMatch(/version=8\D+\d+\D+\d+/);
   demo.kill('SIGINT');
   expect((await demo.ended).code).toBe(0);
 }, 60_000);
@@ -153,7 +154,10 @@ test('dev grows from one member to three in the same folder, and says that it do
 
   const { code, err } = await start(folder, 'dev', '--members', '1', ...place).ended;
   expect(code).toBe(2);
-  expect(err).toContain('holds a cluster of 3 members');
+  expect(stable(err)).toMatchInlineSnapshot(`
+    "error: kept holds a cluster of 3 members
+      remedy: --members 3, or another folder with --data"
+  `);
 }, 60_000);
 
 test('a port in use is named, with the next base that is free', async () => {
@@ -164,7 +168,7 @@ test('a port in use is named, with the next base that is free', async () => {
   await new Promise((resolve) => other.once('listening', resolve));
   const { code, err } = await start(folder, 'dev', '--base-port', String(base)).ended;
   expect(code).toBe(2);
-  expect(err).toContain(`port ${base + 11} is in use`);
+  expect(numbersIn(err)).toContain(base + 11);
   expect(err).toMatch(/--base-port \d+/);
   expect(existsSync(join(folder, '.rollcall'))).toBe(false);
 }, 20_000);
@@ -177,7 +181,7 @@ test.each(['dev', 'demo'])(
     const data = '/proc/rollcall/data';
     const { code, err } = await start(folder, command, '--base-port', base, '--data', data).ended;
     expect(code).toBe(1);
-    expect(err).toContain(`${data} cannot be made`);
+    expect(err).toContain(data);
     expect(err).toContain('--data');
     expect(err).not.toMatch(/^\s+at /m);
   },
@@ -191,9 +195,12 @@ test('dev ends when a member cannot start, and passes on why', async () => {
   const base = String(await freeBasePort());
   const { code, err } = await start(folder, 'dev', '--base-port', base, '--data', 'data').ended;
   expect(code).toBe(1);
-  expect(err).toContain(`${join(folder, 'data', 'r2')} is not a folder`);
-  expect(err).toContain('member r2 could not start');
-  expect(err).not.toContain('starts again');
+  expect(stable(err)).toMatchInlineSnapshot(`
+    "error: <tmp>/data/r2 is not a folder
+      remedy: name a folder with --data that this user may write to
+    error: member r2 could not start
+      remedy: see above what it says"
+  `);
 }, 30_000);
 
 test('dev in a folder that cannot be written to runs, and says how programs find it', async () => {
@@ -214,7 +221,7 @@ test('serve refuses flags that cannot work, saying each problem', async () => {
   const flags = ['--name', 'r1', '--data', 'd', '--initial-members', 'r2=a:1', '--listen', '::'];
   const { code, err } = await start(folder, 'serve', ...flags).ended;
   expect(code).toBe(2);
-  expect(err).toContain('--initial-members must contain r1');
+  expect(err).toMatch(/--initial-members.*\br1\b/);
   expect(existsSync(join(folder, 'd'))).toBe(false);
 }, 20_000);
 

@@ -9,6 +9,7 @@ import { type Client, connect } from '../../src/client/index.js';
 import { TestCluster } from '../support/cluster.js';
 import { until } from '../support/drill.js';
 import { freePorts } from '../support/ports.js';
+import { exitMessage, stable } from '../support/process-output.js';
 import { Processes } from '../support/processes.js';
 import { WriteLoad } from '../support/write-load.js';
 
@@ -82,7 +83,10 @@ test('an emptied disk is replaced by one command: three voters again, nothing lo
   cpSync(old, dataDir, { recursive: true });
   cluster.start('r2');
   expect((await cluster.exited('r2')).code).toBe(4);
-  expect(cluster.member('r2').log).toContain('removed from the cluster');
+  expect(stable(exitMessage(cluster.member('r2').log))).toMatchInlineSnapshot(`
+    "error: REMOVED: r2 was removed from the cluster, or another member took its place
+      remedy: if it is to come back: empty <tmp>/r2, start it with --join, and add its name with \`rollcall members add\` where an operator removed it"
+  `);
   expect((await voters(client)).sort()).toEqual([...after].sort());
   rmSync(dataDir, { recursive: true });
   cpSync(present, dataDir, { recursive: true });
@@ -98,18 +102,21 @@ test('an emptied disk is replaced by one command: three voters again, nothing lo
   const serve = ['serve', '--name', 'r2', '--data', present, '--join', via, ...ports];
   const twin = await commands(cluster).run(...serve);
   expect(twin).toMatchObject({ code: 4 });
-  expect(twin.err).toContain('another process is r2 already');
+  expect(stable(exitMessage(twin.err))).toMatchInlineSnapshot(`
+    "error: WRONG_MEMBER: another process is r2 already, and answers at 127.0.0.1:<port>
+      remedy: if <tmp>/present is not its directory, name that with --data"
+  `);
 }, 120_000);
 
 test('two of three disks emptied at once: both wait, and say what would help', async () => {
   const { cluster } = await startCluster();
   await Promise.all(['r2', 'r3'].map((name) => cluster.kill(name)));
   for (const name of ['r2', 'r3']) cluster.startEmptied(name);
-  const helps = 'start r2, r3 on the data directories that they had';
+  const helps = 'rollcall recover --help';
   for (const name of ['r2', 'r3'])
     await until(() => cluster.member(name).log.includes(helps), `${name} names the way out`);
   for (const name of ['r2', 'r3'])
-    expect(cluster.member(name).log).toContain('lost for good, see `rollcall recover --help`');
+    expect(cluster.member(name).log).toMatch(/r2, r3.*rollcall recover/);
   expect(cluster.member('r2').pid).toBeDefined();
 }, 60_000);
 
@@ -117,7 +124,9 @@ test('a member that an operator removed stays out until it is added again', asyn
   const { cluster, client } = await startCluster();
   const processes = commands(cluster);
   const dry = await processes.run('members', 'remove', 'r3', '--dry-run');
-  expect(dry.out).toContain('2 voters, of which 2 must agree; one more loss stops writes');
+  expect(stable(dry.out)).toMatchInlineSnapshot(
+    `"nothing is changed yet; done, it would say: r3 is removed, and its name barred until it is added again: 2 voters, of which 2 must agree; one more loss stops writes"`,
+  );
   expect(await voters(client)).toHaveLength(3);
 
   // Asked of r3 itself, which has to hear the answer before it goes.

@@ -5,6 +5,8 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../src/testing/index.js';
 import { until } from '../support/drill.js';
+import { mentioning } from '../support/errors.js';
+import { stable } from '../support/process-output.js';
 import { Processes } from '../support/processes.js';
 
 test('the next in line takes over when a mirror is killed, and no instance leaves', async () => {
@@ -27,11 +29,11 @@ test('the next in line takes over when a mirror is killed, and no instance leave
       if ('instance' in event) seen.push(`${event.type} ${event.instance.id}`);
   })();
   const first = processes.start('mirror', place, '--as', 'old');
-  await first.until(({ lines }) => lines[0]?.startsWith('old: 1 instance of ') || undefined);
+  await first.until(({ lines }) => /^old\b\D*1\b/.test(lines[0] ?? '') || undefined);
   const other = await processes.run('mirror', 'rollcall://127.0.0.1:1', '--as', 'old');
   expect(other).toMatchObject({
     code: 1,
-    err: expect.stringContaining(`old is the tag of a mirror of ${place}`),
+    err: mentioning('old', place),
   });
   const second = processes.start('mirror', place, '--as', 'old');
   await second.until(({ err }) => err.includes('waiting to take its place') || undefined);
@@ -39,12 +41,13 @@ test('the next in line takes over when a mirror is killed, and no instance leave
   await source.register('web', { ...one, port: 8002 }, { id: 'two' });
   await until(() => seen.includes('join old-two'), 'the second follows', 30_000);
   second.kill('SIGTERM');
-  expect(await second.ended).toMatchObject({
-    code: 0,
-    err: expect.stringMatching(/2 instances of \S+: on the roll for another 2m/),
-  });
+  const { code, err } = await second.ended;
+  expect(code).toBe(0);
+  expect(stable(err).split('\n').at(-1)).toMatchInlineSnapshot(
+    `"rollcall: 2 instances of rollcall://127.0.0.1:<port>: on the roll for another 2m, or until another mirror takes over"`,
+  );
   const third = processes.start('mirror', place, '--as', 'old');
-  await third.until(({ lines }) => lines[0]?.startsWith('old: 2 instances of ') || undefined);
+  await third.until(({ lines }) => /^old\b\D*2\b/.test(lines[0] ?? '') || undefined);
   // Each is claimed anew, where it stands.
   expect(seen.filter((event) => !event.startsWith('change '))).toEqual([
     'join old-one',

@@ -9,6 +9,8 @@ import type * as wire from '../../src/gen/index.js';
 import { services } from '../../src/rpc/definitions.js';
 import { create, Talk } from '../doors/zookeeper/talk.js';
 import { TestCluster } from '../support/cluster.js';
+import { errorWith } from '../support/errors.js';
+import { stable } from '../support/process-output.js';
 import { Processes } from '../support/processes.js';
 
 /** Several commands, one after the other. */
@@ -64,10 +66,18 @@ test(
   async () => {
     const words = ['services', 'set', 'api', '--expect', '3'];
     const set = await processes.run(...STAGING, ...words);
-    expect(set).toMatchObject({ code: 0, err: expect.stringContaining('no alarm counts') });
+    expect(set.code).toBe(0);
+    expect(stable(set.err)).toMatchInlineSnapshot(`
+      "no service 'api'
+      no metric and no alarm counts services of staging: see \`rollcall services\` there
+      if that is not the name you meant: rollcall services set api --expect 0"
+    `);
     expect((await processes.run(...STAGING, 'services')).out).toMatch(/^api .*3/m);
     expect((await processes.run(...STAGING, ...words.slice(0, -1), '0')).err).toBe('');
-    expect((await processes.run(...words)).err).not.toContain('alarm');
+    expect(stable((await processes.run(...words)).err)).toMatchInlineSnapshot(`
+      "no service 'api'
+      if that is not the name you meant: rollcall services set api --expect 0"
+    `);
   },
   TIMEOUT_MS,
 );
@@ -112,8 +122,12 @@ test(
     expect(await ask({ 'rollcall-namespace': 'staging' })).toBe('there');
     expect(await ask({})).toBe('absent');
     expect(await ask({ 'rollcall-namespace': 'default' })).toBe('absent');
-    expect(await ask({ 'rollcall-namespace': 'none' })).toContain('there is no namespace "none"');
-    expect(await ask({ 'rollcall-namespace': '../x' })).toContain('the name of a namespace');
+    expect(await ask({ 'rollcall-namespace': 'none' })).toMatchInlineSnapshot(
+      `"there is no namespace "none" for ip:127.0.0.1"`,
+    );
+    expect(await ask({ 'rollcall-namespace': '../x' })).toMatchInlineSnapshot(
+      `"the name of a namespace has up to 64 small letters, digits, "-", "_" and ".", and begins with a letter or digit"`,
+    );
     grpc.close();
   },
   TIMEOUT_MS,
@@ -128,10 +142,9 @@ test(
     const bearer = client({ token });
     await bearer.create('/by-token', 'x');
     expect(await client({ namespace: 'staging' }).get('/by-token')).toBeDefined();
-    await expect(client({ token, namespace: 'other' }).get('/by-token')).rejects.toMatchObject({
-      code: 'DENIED',
-      message: expect.stringContaining('there is no namespace "other"') as string,
-    });
+    await expect(client({ token, namespace: 'other' }).get('/by-token')).rejects.toThrow(
+      errorWith('DENIED', '"other"'),
+    );
   },
   TIMEOUT_MS,
 );
@@ -145,13 +158,17 @@ test(
     const names = (JSON.parse(listed.out) as { name: string }[]).map(({ name }) => name);
     expect(names).toEqual(['default', 'brief', 'staging']);
     const refused = await processes.run('namespace', 'remove', 'brief');
-    expect(refused.err).toContain('namespace brief holds 1 nodes');
-    expect(refused.err).not.toContain('has children');
-    expect(refused.err).toContain('`rollcall --namespace brief sessions` names its clients');
+    expect(stable(refused.err)).toMatchInlineSnapshot(`
+      "error: NOT_EMPTY: namespace brief holds 1 nodes: delete them first, or with it
+        remedy: \`rollcall --namespace brief sessions\` names its clients; --recursive deletes its nodes with it"
+    `);
     const removed = await processes.run('namespace', 'remove', 'brief', '--recursive');
     expect(removed).toMatchObject({ code: 0, err: '' });
     const gone = await processes.run('--namespace', 'brief', 'tree', 'ls', '/');
-    expect(gone.err).toContain('there is no namespace "brief"');
+    expect(stable(gone.err)).toMatchInlineSnapshot(`
+      "error: there is no namespace "brief"
+        remedy: see \`rollcall namespace list\`, or make it with \`rollcall namespace create\`"
+    `);
   },
   TIMEOUT_MS,
 );

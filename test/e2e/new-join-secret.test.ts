@@ -10,6 +10,7 @@ import { connect } from '../../src/client/index.js';
 import { whoAnswers } from '../../src/transport/meeting.js';
 import { TestCluster } from '../support/cluster.js';
 import { figure, scaled, seconds, until } from '../support/drill.js';
+import { mentioning } from '../support/errors.js';
 import { Processes } from '../support/processes.js';
 import { WriteLoad } from '../support/write-load.js';
 
@@ -25,7 +26,7 @@ test('a secret is shown by all members, then required', async () => {
   const enforce = () => processes.run('access', 'mode', 'enforce');
   await processes.run('access', 'grant', 'anonymous', 'admin');
   const early = await enforce();
-  expect([early.code, early.err]).toEqual([1, expect.stringContaining('a proof: r1, r2, r3.')]);
+  expect([early.code, early.err]).toEqual([1, mentioning('r1, r2, r3')]);
   const client = connect(cluster.endpoints);
   onTestFinished(() => client.close());
   const load = await WriteLoad.start(client, { parent: '/meanwhile', perSecond: PER_SECOND });

@@ -9,6 +9,7 @@ import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { MAIN } from '../support/cluster.js';
 import { Hosts, hostsMissing, type Program } from '../support/hosts.js';
 import { needs } from '../support/needs.js';
+import { MEMBER_NAME, stable } from '../support/process-output.js';
 
 const MEMBERS = { r1: '10.79.0.1', r2: '10.79.0.2', r3: '10.79.0.3' } as const;
 type Name = keyof typeof MEMBERS;
@@ -60,18 +61,26 @@ async function statusRows(): Promise<{ readonly leader: string; readonly members
   return JSON.parse((await run('status', '-o', 'json')).out);
 }
 
+/** The lines of `status` on the quorum and on the failures that it survives. */
+const headOf = (out: string): string => out.split('\n').slice(0, 2).join('\n');
+/** The last line of `doctor`, without the number of findings, which depends on the machine. */
+const summaryOf = (out: string): string => out.trimEnd().split('\n').at(-1)!.split(':')[0]!;
+
 test('all are well, and examined, though two are not reached from here', LIMIT, async () => {
   const { code, out, err } = await run('status');
   expect({ code, err }).toEqual({ code: 0, err: '' });
-  expect(out).toMatch(
-    /^quorum +yes, 3 of 3 members follow r\d\nfailures +survives the loss of one\n/,
-  );
+  expect(stable(headOf(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
+    "quorum      yes, 3 of 3 members follow <member>
+    failures    survives the loss of one"
+  `);
   const { members: rows } = await statusRows();
   expect(rows.map(({ fromHere }) => fromHere)).toEqual(['yes', 'no answer', 'no answer']);
   const doctor = await run('doctor');
-  expect(doctor.out).toMatch(/\n3 members examined: /);
+  expect(summaryOf(doctor.out)).toMatchInlineSnapshot(`"3 members examined"`);
   expect(doctor.out).toMatch(/^ok +quorum, members, /m);
-  expect((await run('services', 'callers')).err).not.toContain('incomplete');
+  expect(stable((await run('services', 'callers')).err)).toMatchInlineSnapshot(
+    `"0 callers: 0 current, 0 behind, 0 stale"`,
+  );
 });
 
 test('a member that hangs is missed by the others, and held against it alone', LIMIT, async () => {
@@ -81,10 +90,17 @@ test('a member that hangs is missed by the others, and held against it alone', L
   await expect.poll(async () => (await run('status')).err, { timeout: 60_000 }).toContain(hung);
   const { code, out, err } = await run('status');
   expect(code).toBe(1);
-  expect(err).toMatch(new RegExp(`^error: ${hung} does not answer r\\d: restart it`));
-  expect(out).toMatch(/yes, 2 of 3 members follow r\d\nfailures +one more loss stops writes\n/);
+  expect(stable(err, { hung, member: MEMBER_NAME })).toMatchInlineSnapshot(
+    `"error: <hung> does not answer <member>: restart it, also when its process still runs, or see its log; if its disk is lost, start it on an empty directory with --join"`,
+  );
+  expect(stable(headOf(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
+    "quorum      yes, 2 of 3 members follow <member>
+    failures    one more loss stops writes"
+  `);
   const doctor = await run('doctor');
-  expect(doctor.out).toContain(`2 of 3 members examined, without ${hung}`);
+  expect(stable(summaryOf(doctor.out), { hung })).toMatchInlineSnapshot(
+    `"2 of 3 members examined, without <hung>"`,
+  );
   expect(doctor.out).not.toMatch(/^ok +(?! |of ).*disk/m);
   members.get(hung)!.kill('SIGCONT');
   expect((await run('status', '--wait', '--timeout', '60s')).code).toBe(0);
@@ -98,10 +114,13 @@ test(
     for (const name of others) hosts.part('r1', MEMBERS[name]);
     await expect.poll(async () => (await run('status')).code, { timeout: 60_000 }).toBe(3);
     const { out, err } = await run('status');
-    expect(out).toMatch(
-      /^quorum +NO at r1, 1 of 3 members answers\nfailures +no writes through r1: /,
+    expect(headOf(out)).toMatchInlineSnapshot(`
+      "quorum      NO at r1, 1 of 3 members answers
+      failures    no writes through r1: 1 of 3 voters answers"
+    `);
+    expect(err.split('\n')[0]).toMatchInlineSnapshot(
+      `"error: r1 has no quorum, so there are no writes and no consistent reads through it"`,
     );
-    expect(err).toMatch(/^error: r1 has no quorum/);
     expect(out + err).not.toMatch(/^no quorum|restart|empty/m);
     for (const name of others) hosts.join('r1', MEMBERS[name]);
     expect((await run('status', '--wait', '--timeout', '60s')).code).toBe(0);
@@ -117,15 +136,18 @@ test(
     await on('r1', ...owner, 'access', 'grant', 'cert:ann', 'admin');
     expect(await on('r1', ...owner, ...enforced)).toMatchObject({ code: 0, err: '' });
     const { code, out, err } = await on('r1', ...owner, 'status');
-    expect(out).toMatch(
-      /^quorum +yes, 3 of 3 members follow r\d\nfailures +survives the loss of one\n/,
-    );
+    expect(stable(headOf(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
+      "quorum      yes, 3 of 3 members follow <member>
+      failures    survives the loss of one"
+    `);
     expect(out.match(/refused/g)).toHaveLength(2);
-    expect({ code, err }).toMatchObject({
-      code: 0,
-      err: expect.not.stringMatching(/restart|answer/),
-    });
-    expect((await on('r1', ...owner, 'doctor')).out).toMatch(/\n3 members examined: /);
+    expect(code).toBe(0);
+    expect(stable(err)).toMatchInlineSnapshot(
+      `"rules of access are enforced, and whoever joins as a member may do everything. Without a proof one can through r1, r2, r3: give all members certificates or a join secret, one after the other: see "Who is let in" in docs/members.md"`,
+    );
+    expect(summaryOf((await on('r1', ...owner, 'doctor')).out)).toMatchInlineSnapshot(
+      `"3 members examined"`,
+    );
     await on('r1', ...owner, 'access', 'mode', 'open', '--yes');
   },
 );

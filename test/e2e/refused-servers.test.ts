@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestCluster } from '../support/cluster.js';
 import { CertificateFolder, mint, mintAuthority, mintClientOf } from '../support/credentials.js';
+import { stable } from '../support/process-output.js';
 import { Processes } from '../support/processes.js';
 
 const TIMEOUT_MS = 60_000;
@@ -54,9 +55,13 @@ async function untilRefused(id: string, credentials: readonly string[], end: () 
   );
   await server.until(({ err }) => (err.includes('may have left the roll') ? true : undefined));
   // A member that has just started gives each session its whole time again.
-  const ask = async () => (await processes.run(...trusting, 'why', `web/${id}`)).out;
-  await expect.poll(ask, { timeout: 20_000 }).toContain('It left');
-  return { said: server.err, why: await ask() };
+  const ask = async (...flags: string[]) =>
+    (await processes.run(...trusting, 'why', `web/${id}`, ...flags)).out;
+  const isRegistered = async () => JSON.parse(await ask('-o', 'json')).onRoll;
+  await expect.poll(isRegistered, { timeout: 20_000 }).toBe(false);
+  // The first three lines say when and how it left; the refusal and the advice follow.
+  const why = (await ask()).split('\n').slice(3).join('\n');
+  return { said: server.err, why: stable(why) };
 }
 
 test(
@@ -75,10 +80,12 @@ test(
     const { out } = await processes.run(...trusting, ...make);
     const shown = ['--token-file', files.write('token', out)];
     const { said, why } = await untilRefused('token', shown, async () => undefined);
-    expect(said).toMatch(/web\/token cannot keep its place on the roll: .*token brief ended/);
-    expect(why).toMatch(/members refused a caller from its address: .*token brief ended/);
-    expect(why).toContain('give it a valid token or certificate');
-    expect(why).not.toContain('was stuck');
+    expect(said).toMatch(/web\/token\b.*\bbrief\b/);
+    const [refusal, ...advice] = why.split('\n');
+    expect(refusal).toMatch(/UNAUTHENTICATED.*\bbrief\b/);
+    expect(advice.join('\n')).toMatchInlineSnapshot(
+      `"Advice: if that was its server, give it a valid token or certificate: it registers again by itself."`,
+    );
   },
   TIMEOUT_MS,
 );
@@ -94,12 +101,8 @@ test(
       cluster.start('r1');
       await cluster.untilReady('r1');
     });
-    expect(said).toMatch(
-      /web\/cert cannot keep its place on the roll: .*the certificate of this client ended/,
-    );
-    expect(why).toMatch(
-      /members refused a caller from its address: .*the certificate of this client/,
-    );
+    expect(said).toMatch(/web\/cert\b.*certificate/);
+    expect(why.split('\n')[0]).toContain('certificate');
   },
   TIMEOUT_MS,
 );

@@ -11,6 +11,7 @@ import { type Client, connect } from '../../src/client/index.js';
 import { TestCluster } from '../support/cluster.js';
 import { until } from '../support/drill.js';
 import { freePorts } from '../support/ports.js';
+import { exitMessage, stable } from '../support/process-output.js';
 import { type Ended, Process } from '../support/processes.js';
 import { WriteLoad } from '../support/write-load.js';
 
@@ -61,8 +62,10 @@ test('C18: a second process on the data of a member is refused, by name of the f
   const flags = { ...(await flagsOfAnother()), '--data': first.dataDir };
   const { code, err } = await serve(flags);
   expect(code).not.toBe(0);
-  expect(err).toContain(`in use by process ${first.pid}`);
-  expect(err).toContain('a directory of its own');
+  expect(stable(exitMessage(err), { data: first.dataDir, pid: first.pid! })).toMatchInlineSnapshot(`
+    "error: <data> is in use by process <pid>
+      remedy: stop it, or give this member a directory of its own with --data"
+  `);
   expect(err).not.toMatch(/^\s+at /m);
   await cluster.untilReady('r1');
 }, 30_000);
@@ -89,7 +92,7 @@ test.each(['--client-port', '--peer-port', '--http-port'])(
     const { code, err } = await serve(flags);
     expect(code).not.toBe(0);
     expect(err).toContain(String(port));
-    expect(err).toMatch(/in use|already/);
+    expect(stable(exitMessage(err))).toMatchSnapshot();
     expect(err).toContain(flag);
     expect(err).not.toMatch(/^\s+at /m);
   },
@@ -107,7 +110,7 @@ test('C17: an emptied disk keeps its member out, and the other two serve on', as
   const { code } = await cluster.exited('r2');
   expect(code).toBe(4);
   const { log } = cluster.member('r2');
-  expect(log).toContain('takes its place as a new member');
+  expect(exitMessage(log)).toContain('--join');
   expect(log).not.toMatch(/^\s+at /m);
 
   const before = load.count;
@@ -123,5 +126,5 @@ test('C17: an emptied disk keeps its member out, and the other two serve on', as
   expect(readdirSync(dataDir)).not.toEqual([]);
   cluster.start('r2');
   expect((await cluster.exited('r2')).code).toBe(4);
-  expect(cluster.member('r2').log).toContain('takes its place as a new member');
+  expect(exitMessage(cluster.member('r2').log)).toContain('--join');
 }, 60_000);

@@ -8,6 +8,7 @@ import { connect } from '../../src/client/index.js';
 import { TestCluster } from '../support/cluster.js';
 import { figure, seconds, until } from '../support/drill.js';
 import { needs } from '../support/needs.js';
+import { logEvents } from '../support/process-output.js';
 import { DISK_CALLS, straceMissing, tamper } from '../support/strace.js';
 import { WriteLoad } from '../support/write-load.js';
 
@@ -33,7 +34,7 @@ test('C2: a leader whose syncs do not end gives up the lead', async (context) =>
   await until(() => load.count > count + 50, 'writes are acknowledged again', STALL_MS);
   const servedMs = performance.now() - startMs;
   const { log } = cluster.member(stalled);
-  expect(log).toContain('the disk of the log has stalled');
+  expect(logEvents(log)).toContain('disk.stalled');
   const disks = async () => (await client.members()).map(({ disk }) => disk);
   await until(async () => (await disks()).includes('stalled'), 'everybody knows');
   figure('a leader whose syncs do not end: to fifty writes under another', seconds(servedMs));

@@ -4,6 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import type { ClusterView, NowView, ServiceView } from '../../src/types/views.js';
 import { TestCluster } from '../support/cluster.js';
+import { mentioning } from '../support/errors.js';
 import { PATIENCE_MS } from '../support/patience.js';
 import { Processes } from '../support/processes.js';
 
@@ -52,7 +53,7 @@ test(
       expect(await troubles()).toMatchObject([
         {
           word: 'LOST',
-          text: expect.stringContaining('web has lost 1 of 2'),
+          text: expect.stringMatching(/\bweb\b\D*1\D+2\b/),
           cause: 'services/web?tab=left',
         },
       ]);
@@ -64,7 +65,7 @@ test(
     await processes.run('services', 'set', 'web', '--expect', '3');
     await vi.waitFor(async () => {
       expect(await troubles()).toMatchObject([
-        { word: 'SHORT', text: 'web has 1 of 3 instances UP' },
+        { word: 'SHORT', text: expect.stringMatching(/\bweb\b\D*1\D+3\b/) },
       ]);
     }, PATIENCE_MS);
 
@@ -75,7 +76,7 @@ test(
       expect(now.frame.member).not.toBe(member);
       expect(now.problems).toMatchObject([
         { word: 'SHORT' },
-        { word: 'RISK', text: `${member} does not answer: one more loss stops writes` },
+        { word: 'RISK', text: mentioning(member) },
       ]);
     }, PATIENCE_MS);
     const { members } = await see<ClusterView>('cluster');

@@ -5,6 +5,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type NamedServer, startServer } from '../integrations/grpc/support.js';
 import { World } from '../integrations/http/support.js';
+import { mentioning } from '../support/errors.js';
 
 /** More than a client needs, and soon filled. */
 const DESCRIPTORS = 80;
@@ -41,7 +42,7 @@ test.each(['run', 'reported', 'dispatcher', 'agent', 'grpc'])(
     const { without, after, turned } = told as Record<'without' | 'after', string[]> & {
       readonly turned: number;
     };
-    const silent = without.filter((said) => !/no file descriptors left.*ulimit/.test(said));
+    const silent = without.filter((said) => !said.includes('ulimit -n'));
     const unanswered = after.filter((said) => !/^([a-e]|names)$/.test(said));
     expect({ silent, unanswered, turned }).toEqual({ silent: [], unanswered: [], turned: 0 });
   },
@@ -58,9 +59,6 @@ test.each(['http', 'tcp', 'grpc'])(
       JSON.stringify(target),
     )) as Record<'states' | 'said', string[]>;
     expect(states).toEqual(['UP']);
-    expect(said).toEqual([
-      expect.stringMatching(/^UP: /),
-      expect.stringMatching(/^cannot be checked: this process has no file descriptors left/),
-    ]);
+    expect(said).toEqual([expect.stringMatching(/^UP: /), mentioning('ulimit -n')]);
   },
 );

@@ -167,10 +167,10 @@ it.each(OUTLIVING)(
     process.kill(registrar, 'SIGHUP');
     process.kill(registrar, 'SIGWINCH');
     await expect.poll(() => said, PATIENCE).toContain('still here');
-    expect(said).not.toContain('draining');
+    expect(said).not.toMatch(/SIGHUP|draining/i);
     process.kill(registrar, 'SIGTERM');
     await once(shell, 'exit');
-    expect(said).toContain('SIGTERM: draining');
+    expect(said).toMatch(/SIGTERM.*draining/i);
   },
   30_000,
 );
@@ -278,8 +278,8 @@ describe('its address', () => {
   it('is asked for when nobody answers where it is looked for, with what was tried', async (context) => {
     needs(context, loopbackMissing());
     const waiting = wrap('elsewhere', 'node', '-e', on('127.0.0.2'));
-    const line = await waiting.until(({ err }) => /^.*is still STARTING.*$/m.exec(err)?.[0]);
-    expect(line).toContain('127.0.0.1: connection refused');
+    const line = await waiting.until(({ err }) => /^.*STARTING.*--address.*$/m.exec(err)?.[0]);
+    expect(line).toMatch(/127\.0\.0\.1\b[^,)]*refused/i);
     expect(line).toContain('--address');
   });
 

@@ -10,6 +10,7 @@ import { nextBuild } from '../support/changed-build.js';
 import { TestCluster } from '../support/cluster.js';
 import { until } from '../support/drill.js';
 import { freePorts } from '../support/ports.js';
+import { exitMessage, logEvents, MEMBER_NAME, stable } from '../support/process-output.js';
 import { type Ended, Process } from '../support/processes.js';
 
 const ENVIRONMENT = { ...process.env, NO_COLOR: '1' };
@@ -25,6 +26,8 @@ function run(...args: string[]): Process {
 
 const statusOf = (cluster: TestCluster): Promise<Ended> =>
   run('status', '--endpoints', cluster.endpoints.join()).ended;
+
+const quorumOf = ({ out }: Ended): string => stable(out.split('\n')[0], { member: MEMBER_NAME });
 
 async function flagsFor(cluster: TestCluster, name: string, data: string, peerPort?: number) {
   const [client, peer, http] = await freePorts(3);
@@ -46,33 +49,36 @@ test('a copy of a folder is no other member, and the folder it was copied from i
   for (const command of [['serve'], ['config', 'check']]) {
     const { code, err } = await run(...command, ...flags).ended;
     expect(code, err).toBe(4);
-    expect(err).toContain('the data directory is that of member r1, and this member is called r2');
+    expect(stable(exitMessage(err))).toMatchSnapshot(command.join(' '));
     expect(err).toContain('--data');
   }
   const twin = await run('serve', ...(await flagsFor(cluster, 'r1', copy))).ended;
   expect(twin.code, twin.err).toBe(4);
-  expect(twin.err).toContain('another process is r1 already, and answers at 127.0.0.1:');
+  expect(stable(exitMessage(twin.err))).toMatchInlineSnapshot(`
+    "error: WRONG_MEMBER: another process is r1 already, and answers at 127.0.0.1:<port>
+      remedy: if <tmp>/copy is not its directory, name that with --data"
+  `);
   expect((await statusOf(cluster)).code).toBe(0);
 }, 60_000);
 
 test('a member whose address changed is found there', async () => {
   const cluster = await TestCluster.start();
   const all = await statusOf(cluster);
-  expect(all.out).toMatch(/^quorum +yes, 3 of 3 members follow r[123]$/m);
+  expect(quorumOf(all)).toMatchInlineSnapshot(`"quorum      yes, 3 of 3 members follow <member>"`);
   await cluster.stop('r3');
   const flags = await flagsFor(cluster, 'r3', cluster.member('r3').dataDir);
   const check = await run('config', 'check', ...flags).ended;
   expect(check.code, check.err).toBe(0);
-  expect(check.err).not.toContain('ignored');
+  expect(stable(check.err)).toMatchInlineSnapshot(`""`);
   run('serve', ...flags);
-  const isWhole = async () => (await statusOf(cluster)).out.includes('3 of 3 members follow');
+  const isWhole = async () => quorumOf(await statusOf(cluster)) === quorumOf(all);
   await until(isWhole, 'it counts again');
 }, 60_000);
 
 test('a member of a build that is too old stops, says why here and there, and loses nothing', async () => {
   const next = KNOWN_VERSION + 1;
   const cluster = await TestCluster.start({ launch: { changes: nextBuild() } });
-  expect((await statusOf(cluster)).out).toMatch(new RegExp(`cluster version ${next}$`, 'm'));
+  expect((await statusOf(cluster)).out).toMatch(new RegExp(`version ${next}$`, 'm'));
   await cluster.stop('r3');
   const put = ['tree', 'create', '/kept', 'value', '--endpoints', cluster.endpoints.join()];
   expect((await run(...put).ended).code).toBe(0);
@@ -80,14 +86,22 @@ test('a member of a build that is too old stops, says why here and there, and lo
   cluster.start('r3', {});
   expect((await cluster.exited('r3')).code).toBe(1);
   const { log } = cluster.member('r3');
-  expect(log).toContain(`needs cluster version ${next}, and this build knows ${KNOWN_VERSION}`);
-  expect(log).toContain('start a newer build');
+  const versions = {
+    next: new RegExp(`\\b${next}\\b`, 'g'),
+    known: new RegExp(`\\b${KNOWN_VERSION}\\b`, 'g'),
+  };
+  expect(
+    stable(exitMessage(log), { index: /(?<=entry )\d+/g, ...versions }),
+  ).toMatchInlineSnapshot(`
+    "error: NEWER_VERSION: entry <index> on this disk needs cluster version <next>, and this build knows <known>
+      remedy: start a newer build on <tmp>/r3: nothing there was changed"
+  `);
   expect(log).not.toMatch(/^\s+at /m);
   // For two seconds the others do not know.
   await expect.poll(async () => (await statusOf(cluster)).code, { timeout: 10_000 }).toBe(1);
   const { err } = await statusOf(cluster);
-  expect(err).toContain(
-    `r3 has stopped: its build supports cluster version ${KNOWN_VERSION}, and the cluster is at ${next}`,
+  expect(stable(err, versions)).toMatchInlineSnapshot(
+    `"error: r3 has stopped: its build supports cluster version <known>, and the cluster is at <next>; start it with a newer build"`,
   );
 
   cluster.start('r3');
@@ -118,7 +132,7 @@ test('a member on an older copy of its folder is refilled before it counts again
 
   cluster.start('r3');
   const log = () => cluster.member('r3').log;
-  await until(() => log().includes('its data directory is an old copy'), 'it is told');
+  await until(() => logEvents(log()).includes('member.fenced'), 'it is told');
   await cluster.untilReady('r3');
   const { clientAddress } = cluster.member('r3');
   const get = async () =>
@@ -132,9 +146,13 @@ test('a forgotten --listen does not pass a check; one that is meant does', async
   const members = ['--initial-members', 'r1=10.0.0.1:8656,r2=10.0.0.2:8656,r3=10.0.0.3:8656'];
   const { code, err } = await run(...args, ...members).ended;
   expect(code).toBe(1);
-  expect(err).toContain('the others look for r1 at 10.0.0.1, and it listens on 127.0.0.1 alone');
+  expect(stable(err)).toMatchInlineSnapshot(
+    `"error: the others look for r1 at 10.0.0.1, and it listens on 127.0.0.1 alone: add --listen 10.0.0.1, or --listen 127.0.0.1 if something there forwards to it"`,
+  );
   expect(err).toContain('--listen 10.0.0.1');
   expect((await run(...args, ...members, '--listen', '127.0.0.1').ended).code).toBe(0);
   const mixed = ['--initial-members', 'r1=127.0.0.1:8656,r2=10.0.0.2:8656'];
-  expect((await run(...args, ...mixed).ended).err).toContain('on its own machine');
+  expect(stable((await run(...args, ...mixed).ended).err)).toMatchInlineSnapshot(
+    `"error: initial-members has r1 at 127.0.0.1, where r2 (10.0.0.2:8656) would look for it on its own machine: give it an address that all members reach"`,
+  );
 }, 30_000);

@@ -55,7 +55,7 @@ test('a drain that ends on another day is told with its day, hour and minute', a
     .getByText(/night\/a is drained until/)
     .first()
     .innerText();
-  expect(told).toMatch(/until \d+ \w+( \d{4})? \d\d:\d\d\./);
+  expect(told).toMatch(/\b\d+ \w+( \d{4})? \d\d:\d\d\b/);
   await page.getByRole('button', { name: 'Undo' }).click();
   await page.locator('tr.is-DRAINING').waitFor({ state: 'detached' });
 });

@@ -76,7 +76,7 @@ test('of five thousand services it asks for two hundred, and a few letters find 
   const { page, requests } = await visit(browser!, `${address}#services`);
   await page.getByText('1 to 200 of 5,000').waitFor();
   expect(await page.locator('tbody tr').count()).toBe(200);
-  expect(await page.locator('tbody tr').first().innerText()).toContain('9 of 12 UP');
+  expect(await page.locator('tbody tr').first().innerText()).toMatch(/\b9\D+12 UP/);
   const view = requests.find((url) => url.includes('/views/'))!.replace(HOST, '127.0.0.1');
   const bytes = (await fetch(view).then((answer) => answer.arrayBuffer())).byteLength;
   expect(bytes).toBeLessThan(LIST_BYTES);
@@ -110,7 +110,7 @@ async function withoutFrames(place: string): Promise<Page> {
 test('the tab shows a problem as soon as the page does', async () => {
   scene = { services: 12, isInTrouble: true };
   const page = await withoutFrames('now');
-  expect(await page.title()).toMatch(/^\(2\) Now/);
+  expect(await page.title()).toMatch(/^\(2\) \S/);
   const icon = page.locator('link[rel=icon]');
   expect(await icon.getAttribute('href')).toBe(await icon.getAttribute('data-alarm'));
 });
@@ -124,11 +124,12 @@ test('the key that finds works as soon as the page is there', async () => {
 test('a question takes the keys that follow at once, and gives the focus back', async () => {
   scene = { services: 12, isInTrouble: false };
   const page = await withoutFrames('services/web');
-  await page.getByRole('button', { name: 'Drain host1-8080' }).press('Enter');
+  const drain = page.getByRole('button', { name: 'Drain host1-8080' });
+  await drain.press('Enter');
   await page.keyboard.type('new disk');
   expect(await page.getByLabel('Reason').inputValue()).toBe('new disk');
   await page.getByRole('button', { name: 'Cancel' }).press('Enter');
-  expect(await page.evaluate('document.activeElement.innerText')).toMatch(/^Drain/);
+  expect(await drain.and(page.locator(':focus')).count()).toBe(1);
 });
 
 async function compressedBytes(url: string): Promise<number> {

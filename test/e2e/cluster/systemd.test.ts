@@ -13,6 +13,7 @@ import { MAIN } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
 import { loopbackMissing } from '../../support/loopback.js';
 import { needs } from '../../support/needs.js';
+import { exitMessage, stable } from '../../support/process-output.js';
 import { Process } from '../../support/processes.js';
 import { Machines, settingOf, UNIT } from '../../support/units.js';
 
@@ -79,7 +80,10 @@ test('one command line founds a cluster, brings back a lost disk, and ends for g
   const returned = machines.start(2);
   onTestFailed(() => void process.stderr.write(returned.err));
   const { code, err } = await returned.ended;
-  expect(err).toContain('another member took its place');
+  expect(stable(exitMessage(err))).toMatchInlineSnapshot(`
+    "error: REMOVED: r2 was removed from the cluster, or another member took its place
+      remedy: if it is to come back: empty <tmp>/var/lib/rollcall-2, start it with --join, and add its name with \`rollcall members add\` where an operator removed it"
+  `);
   expect(String(code)).toBe(settingOf('RestartPreventExitStatus'));
 }, 120_000);
 

@@ -24,6 +24,7 @@ import {
   rigOn,
   untilWritten,
 } from '../../support/fault-rig.js';
+import { exitMessage, logEvents } from '../../support/process-output.js';
 
 let cluster: TestCluster;
 let close: (() => Promise<void>) | undefined;
@@ -75,7 +76,7 @@ test.each<Cut>([
       else edit(last, (all) => all.fill(0, at));
     });
     await cluster.untilReady(victim.name);
-    expect(cluster.member(victim.name).log).toContain('cut a torn, never acknowledged tail');
+    expect(logEvents(cluster.member(victim.name).log)).toContain('log.cut');
     await proveNothingLost(rig);
   },
   60_000,
@@ -105,7 +106,7 @@ test.each<Damage>([
     const restore = await strike(`/${what.replaceAll(' ', '-')}`, damage);
     const { code, log } = await endOf(cluster, victim.name);
     expect(code).toBe(1);
-    expect(log).toContain('empty its data directory, and add it as a new one');
+    expect(exitMessage(log)).toContain('CORRUPT');
     restore();
     cluster.start(victim.name);
     await cluster.untilReady(victim.name);

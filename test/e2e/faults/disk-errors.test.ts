@@ -17,6 +17,7 @@ import {
   untilWritten,
 } from '../../support/fault-rig.js';
 import { needs } from '../../support/needs.js';
+import { logEvents, logRecords } from '../../support/process-output.js';
 import { ext4Missing, SmallDisk } from '../../support/small-disk.js';
 import {
   recordedFromStart,
@@ -78,7 +79,7 @@ test.for(FAILURES)(
     await untilWritten(rig.load, 50);
     shared.start(name);
     await shared.untilReady(name);
-    expect(shared.member(name).log).not.toContain('quarantine');
+    expect(logEvents(shared.member(name).log)).not.toContain('quarantine.began');
     await proveNothingLost(rig);
   },
 );
@@ -133,7 +134,8 @@ test('C8: power lost under every member: what was acknowledged was on the disks'
   await Promise.all(names.map((name) => rig.cluster.kill(name)));
   disk.powerOn();
   await rig.cluster.startAll();
-  for (const name of names) expect(rig.cluster.member(name).log).not.toContain('quarantine');
+  for (const name of names)
+    expect(logEvents(rig.cluster.member(name).log)).not.toContain('quarantine.began');
   await proveNothingLost(rig);
 }, 60_000);
 
@@ -144,10 +146,13 @@ test('C17: the data directory removed under a member: it stops, and does not com
   rmSync(dataDir, { recursive: true });
   const end = await endOf(rig.cluster, name);
   expect(end.code).toBe(1);
-  expect(end.log).toContain('was removed from the data directory');
+  const [failure] = logRecords(end.log, 'member.failed');
+  expect(String(failure?.error).split('\n')[0]).toMatchInlineSnapshot(
+    `"Error: the log was removed from the data directory, or its volume unmounted: put it back, and start this member again"`,
+  );
   await untilWritten(rig.load, 50);
   rig.cluster.start(name);
-  expect((await endOf(rig.cluster, name)).log).toContain('takes its place as a new member');
+  expect((await endOf(rig.cluster, name)).log).toContain('--join');
   await rig.load.stop();
   expect(rig.load.failures).toEqual([]);
   expect(await rig.load.compare()).toEqual({ lost: [], twice: [], unwanted: [] });

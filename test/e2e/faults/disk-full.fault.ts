@@ -9,6 +9,7 @@ import {
   untilWritten,
 } from '../../support/fault-rig.js';
 import { needs } from '../../support/needs.js';
+import { logEvents } from '../../support/process-output.js';
 import { afflicted, straceMissing, tamper } from '../../support/strace.js';
 
 test(`C3: no room for a leader's write of the log: another leads, and the write is made once`, async (context) => {
@@ -45,6 +46,6 @@ test('C4: no room for a checkpoint: the member stops and comes back with the sta
   await untilWritten(load, 100);
   cluster.start(name);
   await cluster.untilReady(name);
-  expect(cluster.member(name).log).not.toContain('quarantine');
+  expect(logEvents(cluster.member(name).log)).not.toContain('quarantine.began');
   await proveNothingLost(rig);
 }, 60_000);

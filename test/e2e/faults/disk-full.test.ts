@@ -13,6 +13,7 @@ import {
   untilWritten,
 } from '../../support/fault-rig.js';
 import { needs } from '../../support/needs.js';
+import { logEvents } from '../../support/process-output.js';
 import { SmallDisk, tmpfsMissing } from '../../support/small-disk.js';
 import { afflicted } from '../../support/strace.js';
 
@@ -24,7 +25,7 @@ test('C3: no room for the log of a member: it says so before, stops when it is s
   const dataDir = (name: string) => (name === 'r2' ? `${disk.path}/r2` : undefined);
   const rig = await startRig({ dataDir }, { bytes: 4_000 });
   const { cluster, load } = rig;
-  await until(() => cluster.member('r2').log.includes('nearly full'), 'it warns');
+  await until(() => logEvents(cluster.member('r2').log).includes('disk.low'), 'it warns');
   disk.fill();
   const { code, log } = await endOf(cluster, 'r2');
   expect(code).toBe(1);

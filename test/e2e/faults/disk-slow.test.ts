@@ -13,6 +13,7 @@ import {
   untilWritten,
 } from '../../support/fault-rig.js';
 import { needs } from '../../support/needs.js';
+import { logEvents } from '../../support/process-output.js';
 import { DISK_CALLS, straceMissing, tamper } from '../../support/strace.js';
 
 test('C1: syncs of 300 ms on a leader: it leads on, slower, and loses nothing', async (context) => {
@@ -22,7 +23,7 @@ test('C1: syncs of 300 ms on a leader: it leads on, slower, and loses nothing', 
   const end = await tamper(pid!, { calls: DISK_CALLS, inject: 'delay_exit=300000' });
   await untilWritten(rig.load, 200);
   expect(await rig.cluster.untilLeader()).toBe(name);
-  expect(rig.cluster.member(name).log).not.toContain('stalled');
+  expect(logEvents(rig.cluster.member(name).log)).not.toContain('disk.stalled');
   await end();
   await proveNothingLost(rig);
 }, 60_000);

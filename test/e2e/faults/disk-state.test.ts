@@ -24,6 +24,7 @@ import {
   startRig,
   untilWritten,
 } from '../../support/fault-rig.js';
+import { logEvents, logRecords } from '../../support/process-output.js';
 import { afflicted } from '../../support/strace.js';
 
 /** A checkpoint every moment, and segments that are soon full. */
@@ -92,7 +93,7 @@ test.each<Flip>([
     await cluster.kill(victim.name);
     damage(newest()!);
     const log = await startsWell();
-    if (isQuarantined) expect(log).toContain('in quarantine');
+    if (isQuarantined) expect(logEvents(log)).toContain('quarantine.began');
   },
   60_000,
 );
@@ -108,7 +109,7 @@ test('C15: segments that were to be removed and are still there: dropped at the 
   await untilWritten(rig.load, 100);
   await cluster.kill(victim.name);
   copyFileSync(kept, old);
-  expect(await startsWell()).not.toContain('quarantine');
+  expect(logEvents(await startsWell())).not.toContain('quarantine.began');
   expect(existsSync(old)).toBe(false);
 }, 60_000);
 
@@ -131,10 +132,14 @@ test('C19: the same record damaged on a majority: the cluster halts, says so, an
   await Promise.all(own.members.map(({ name }) => own.kill(name)));
   for (const { dataDir } of own.members.slice(0, 2)) flipBit(segmentsOf(dataDir)[0]!, 0.4);
   for (const { name } of own.members) own.start(name);
-  const says = (name: string, text: string) => () => own.member(name).log.includes(text);
+  const records = (name: string, event: string) => logRecords(own.member(name).log, event);
+  const isTwoOfThree = ({ quarantined, voters }: Record<string, unknown>) =>
+    (quarantined as unknown[]).length === 2 && voters === 3;
   for (const name of ['r1', 'r2', 'r3'])
-    await until(says(name, 'halted: 2 of 3 voters are in quarantine'), `${name} says it`);
-  for (const name of ['r1', 'r2']) expect(own.member(name).log).toMatch(/log segment 1: .* at \d+/);
+    await until(() => records(name, 'quarantine.halted').some(isTwoOfThree), `${name} says it`);
+  // The reason names the segment and the offset.
+  for (const name of ['r1', 'r2'])
+    expect(records(name, 'quarantine.began')[0]?.reason).toMatch(/\b1\b.*\b\d+/);
   const attempt = client.create('/after', '', { timeoutMs: 1_000 });
   await expect(attempt).rejects.toThrow();
   for (const { dataDir } of own.members.slice(0, 2))

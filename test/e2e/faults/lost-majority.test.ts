@@ -7,6 +7,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
+import { mentioning } from '../../support/errors.js';
+import { exitMessage, numbersIn, stable } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
 
 test('H16: it is recovered from one disk, whole again with two newcomers, and an old member stops', async () => {
@@ -31,10 +33,20 @@ test('H16: it is recovered from one disk, whole again with two newcomers, and an
   onTestFinished(() => processes.stopAll());
   const command = ['recover', survivor, '--to', dataDir];
   const dry = await processes.run(...command);
-  expect(dry).toMatchObject({ code: 0, out: expect.stringContaining('nothing is changed yet') });
-  expect(dry.out).toMatch(/may be missing: changes after [\d:]+ that r2 and r3 acknowledged/);
+  expect(dry).toMatchObject({ code: 0, out: mentioning('--accept-data-loss') });
+  expect(
+    stable(
+      dry.out
+        .split('\n')
+        .filter((line) => /r2.*r3/.test(line))
+        .join('\n'),
+      { n: /(?<!r)\b\d[\d:-]*/g },
+    ),
+  ).toMatchInlineSnapshot(
+    `"may be missing: changes after <n> that r2 and r3 acknowledged without r1"`,
+  );
   const done = await processes.run(...command, '--accept-data-loss');
-  expect(done).toMatchObject({ code: 0, out: expect.stringContaining('start r1 as before') });
+  expect(done).toMatchObject({ code: 0, out: mentioning('r1') });
 
   cluster.start('r1');
   await cluster.untilReady('r1');
@@ -56,7 +68,8 @@ test('H16: it is recovered from one disk, whole again with two newcomers, and an
   for (const _ of ['told by the others', 'knows it by itself']) {
     cluster.start('r3');
     expect((await cluster.exited('r3')).code).toBe(4);
-    expect(cluster.member('r3').log).toContain('goes on as generation 2');
-    expect(cluster.member('r3').log).toContain('start it with --join');
+    const message = exitMessage(cluster.member('r3').log);
+    expect(numbersIn(message)).toContain(2);
+    expect(message).toContain('--join');
   }
 }, 120_000);

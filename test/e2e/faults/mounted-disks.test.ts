@@ -3,13 +3,14 @@
  * brought back in place: nothing beside it can be written, and it cannot be renamed. Method: real disks, real processes.
  */
 import { execFile } from 'node:child_process';
-import { readdirSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { isData } from '../../../src/storage/replacement.js';
 import { MAIN, TestCluster } from '../../support/cluster.js';
+import { mentioning } from '../../support/errors.js';
 import { needs } from '../../support/needs.js';
 import { ext4Missing, SmallDisk, tmpfsMissing } from '../../support/small-disk.js';
 
@@ -23,6 +24,13 @@ async function runBeside(disk: SmallDisk, ...args: readonly string[]): Promise<s
   const env = { ...process.env, NO_COLOR: '1' };
   const { stdout } = await promisify(execFile)('unshare', around, { env });
   return stdout;
+}
+
+/** The directory on `disk` that `output` names and that holds the former data. */
+function setAsideIn(output: string, disk: SmallDisk): string | undefined {
+  return readdirSync(disk.path)
+    .map((name) => join(disk.path, name))
+    .find((path) => output.includes(path) && existsSync(join(path, 'identity.json')));
 }
 
 test('a cluster is recovered, and restored from a backup, on the mounted disk itself', async (context) => {
@@ -40,11 +48,9 @@ test('a cluster is recovered, and restored from a backup, on the mounted disk it
   await cluster.killAll();
 
   const command = ['recover', disk.path, '--to', disk.path];
-  expect(await runBeside(disk, ...command)).toContain('nothing is changed yet');
+  expect(await runBeside(disk, ...command)).toContain('--accept-data-loss');
   expect(readdirSync(disk.path).sort()).toEqual(former);
-  const done = await runBeside(disk, ...command, '--accept-data-loss');
-  const before = /what was there before is in (\S+): delete it/.exec(done)![1]!;
-  expect(readdirSync(before)).toContain('identity.json');
+  expect(setAsideIn(await runBeside(disk, ...command, '--accept-data-loss'), disk)).toBeDefined();
   cluster.start('r1');
   await cluster.untilReady('r1');
   cluster.startEmptied('r2');
@@ -58,9 +64,9 @@ test('a cluster is recovered, and restored from a backup, on the mounted disk it
   await cluster.killAll();
   const restore = ['backup', 'restore', file, '--to', disk.path, '--name', 'r1'];
   await expect(runBeside(disk, ...restore)).rejects.toMatchObject({
-    stderr: expect.stringContaining('holds the data of r1: `rollcall recover` loses less'),
+    stderr: mentioning('r1', 'rollcall recover'),
   });
-  expect(await runBeside(disk, ...restore, '--set-aside')).toContain('what was there before is in');
+  expect(setAsideIn(await runBeside(disk, ...restore, '--set-aside'), disk)).toBeDefined();
   cluster.start('r1');
   await cluster.untilReady('r1');
   // What is restored is a cluster of its own, which clients of the former one follow only once that has been away for a while.

@@ -3,7 +3,7 @@
  * handler throws, its core throws, a change fails half made, the wall clock jumps. The member answers for it,
  * the others serve on.
  */
-import { credentials, Client as GrpcClient, type ServiceError } from '@grpc/grpc-js';
+import { credentials, Client as GrpcClient, type ServiceError, status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { services } from '../../../src/rpc/definitions.js';
 import { TestCluster } from '../../support/cluster.js';
@@ -78,7 +78,7 @@ function getOf(address: string, path: string): Promise<string> {
   const caller = new GrpcClient(address, credentials.createInsecure());
   const { path: method, requestSerialize, responseDeserialize } = services.Tree.Get;
   return new Promise<string>((resolve) => {
-    const answered = (error: ServiceError | null) => resolve(error?.details ?? 'OK');
+    const answered = (error: ServiceError | null) => resolve(status[error?.code ?? status.OK]);
     const decode = responseDeserialize as (bytes: Buffer) => unknown;
     const request = requestSerialize({ path } as never);
     caller.makeUnaryRequest(method, (bytes: Buffer) => bytes, decode, request, answered);
@@ -90,10 +90,7 @@ test('A10: an exception in the handler of a call: that call fails, the next is a
   const rig = await rigOn(cluster, { parent: '/handler' });
   expect(await getOf(clientAddress, '/handler')).toBe('OK');
   cluster.signal(name, 'SIGURG');
-  await until(
-    async () => (await getOf(clientAddress, '/handler')).includes('internal error'),
-    'one fails',
-  );
+  await until(async () => (await getOf(clientAddress, '/handler')) === 'INTERNAL', 'one fails');
   expect(await getOf(clientAddress, '/handler')).toBe('OK');
   expect(cluster.member(name).log).toContain('afflicted');
   await proveNothingLost(rig);

@@ -8,6 +8,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
+import { mentioning } from '../../support/errors.js';
+import { logEvents } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
 import { WriteLoad } from '../../support/write-load.js';
 
@@ -61,7 +63,7 @@ test('H14: it is restored twice under living clients, beside members of before',
   const saved = await processes.run('backup', 'save', file);
   expect(saved).toMatchObject({
     code: 0,
-    out: expect.stringContaining('saved rollcall at revision'),
+    out: mentioning('rollcall', file),
   });
   await load.stop();
   const shown = JSON.parse((await processes.run('backup', 'inspect', file, '-o', 'json')).out);
@@ -77,7 +79,7 @@ test('H14: it is restored twice under living clients, beside members of before',
     const restored = await processes.run(
       ...['backup', 'restore', file, '--to', dataDir, '--name', 'r1', ...more],
     );
-    expect(restored).toMatchObject({ code: 0, out: expect.stringContaining('start r1 as before') });
+    expect(restored).toMatchObject({ code: 0, out: mentioning('r1') });
     cluster.start('r1');
     await cluster.untilReady('r1');
     await until(() => marked.length === 2 + i, 'the watch begins anew');
@@ -96,7 +98,7 @@ test('H14: it is restored twice under living clients, beside members of before',
     expect(table).toMatch(/^gone .* SUSPECT *\none .* UP *$/m);
     // A member of before: of another cluster at first, then of this one's past.
     cluster.start('r2');
-    const isStranger = () => /member of cluster \w+/.test(cluster.member('r2').log);
+    const isStranger = () => logEvents(cluster.member('r2').log).includes('peer.refused');
     if (more.length === 0) await until(isStranger, 'it is refused');
     else {
       expect((await cluster.exited('r2')).code).toBe(4);

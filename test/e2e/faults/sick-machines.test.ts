@@ -68,9 +68,9 @@ test(
     for (const name of ['r1', 'r2', 'r3']) await cluster.untilReady(name);
     await finds(
       cluster,
-      /^files r1: it may open only 1024 files/,
-      /^clocks r2: its clock is (1m|59s|1m1s) behind the others$/,
-      /^versions : the members run different builds: r1, r2: .*; r3: /,
+      /^files r1: .*\b1024\b/,
+      /^clocks r2: .*\b(1m|59s|1m1s)\b.*behind/,
+      /^versions : .*r1, r2: .*; r3: /,
       /^members r3: its machine was not examined/,
     );
   },
@@ -91,8 +91,8 @@ test(
     await cluster.kill('r3');
     await finds(
       cluster,
-      /^disk r1: a small write takes \d+ ms until it is on its disk/,
-      /^disk r2: its disk has 1\d\d MiB of 400 MiB left/,
+      /^disk r1: .*\b\d+ ms\b/,
+      /^disk r2: .*\b1\d\d MiB.*\b400 MiB/,
       /^members r3: does not answer/,
     );
   },
@@ -113,8 +113,8 @@ test(
     await proxies.get('r2')!.close();
     await finds(
       cluster,
-      /^ports r1: it does not reach the peer port of r2 at 127\.0\.0\.1:\d+: ECONNREFUSED/,
-      /^ports r3: it does not reach the peer port of r2/,
+      /^ports r1: .*\br2\b.*127\.0\.0\.1:\d+.*ECONNREFUSED/,
+      /^ports r3: .*\br2\b/,
     );
   },
   TIMEOUT_MS,
@@ -126,7 +126,14 @@ test(
     const cluster = await TestCluster.start({ members: 1 });
     processes.endpoints = cluster.endpoints;
     await processes.run('services', 'set', 'web', '--expect', '10');
-    await finds(cluster, /^services web: 0 of 10 UP$/, /^quorum : one more loss stops writes$/);
+    await finds(cluster, /^services web: \D*0\D+10\b/, /^quorum : /);
+    const found = await examine(cluster);
+    expect(found.filter((line) => /^(services|quorum) /.test(line))).toMatchInlineSnapshot(`
+      [
+        "services web: 0 of 10 UP",
+        "quorum : one more loss stops writes",
+      ]
+    `);
   },
   TIMEOUT_MS,
 );

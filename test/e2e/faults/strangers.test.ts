@@ -45,6 +45,8 @@ async function proofs(): Promise<{
   return { right: secret('right'), wrong: secret('wrong'), ca };
 }
 
+const WRONG_SECRET = /\br4\b.*\br1\b.*--join-secret-file/;
+
 test('G1: members with certificates and a secret replace a lost disk, and let nobody else in', async () => {
   const { right, wrong, ca } = await proofs();
   const cluster = await TestCluster.start({ launch: { env: right } });
@@ -53,11 +55,8 @@ test('G1: members with certificates and a secret replace a lost disk, and let no
   await client.put('/kept', 'yes');
   await cluster.kill('r2');
   cluster.startEmptied('r2');
-  await Promise.all([
-    cluster.untilReady('r2', 30_000),
-    isKeptOut(cluster, wrong, /r4 has another join secret than r1/),
-  ]);
+  await Promise.all([cluster.untilReady('r2', 30_000), isKeptOut(cluster, wrong, WRONG_SECRET)]);
   const members = await client.members();
   expect(members.map(({ name }) => name).sort()).toEqual(['r1', 'r2', 'r3']);
-  expect(cluster.member('r1').log).toMatch(/r4 has another join secret than r1/);
+  expect(cluster.member('r1').log).toMatch(WRONG_SECRET);
 }, 60_000);

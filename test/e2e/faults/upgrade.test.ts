@@ -12,6 +12,7 @@ import { KNOWN_VERSION } from '../../../src/types/version.js';
 import type { History } from '../../sim/checkers/history.js';
 import { nextBuild } from '../../support/changed-build.js';
 import { type Launch, MAIN } from '../../support/cluster.js';
+import { exitMessage, numbersIn } from '../../support/process-output.js';
 import type { Rig } from '../../support/rig.js';
 import { lostSessions, row, startRig } from '../../support/rig-row.js';
 
@@ -83,16 +84,17 @@ test('H11, H12 members are upgraded one by one, go back, and cannot once the ope
 
     for (const name of [one, leader]) await upgrader.exchange(name, TOMORROW);
     // What came with the next version waits for the operator's word.
-    await expect(upgrader.run(...QUOTA)).rejects.toThrow(`needs cluster version ${NEW}`);
-    expect(await upgrader.run('upgrade')).toContain(`rises from ${OLD} to ${NEW}`);
+    await expect(upgrader.run(...QUOTA)).rejects.toMatchObject({
+      stderr: expect.stringMatching(new RegExp(`version ${NEW}\\b`)),
+    });
+    expect(await upgrader.run('upgrade')).toMatch(new RegExp(`\\b${OLD}\\b.*\\b${NEW}\\b`));
     await upgrader.run(...QUOTA);
     await rig.terminate(one);
     rig.begin(one, TODAY);
     rig.expectEnd(one);
     await rig.exited(one);
-    expect(rig.member(one).log).toContain(
-      `needs cluster version ${NEW}, and this build knows ${OLD}`,
-    );
+    const message = exitMessage(rig.member(one).log);
+    expect(numbersIn(message)).toEqual(expect.arrayContaining([NEW, OLD]));
     await upgrader.start(one, TOMORROW);
   };
   const history = await row(rig, harm, LOAD);

@@ -8,7 +8,9 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
+import { mentioning } from '../../support/errors.js';
 import { needs } from '../../support/needs.js';
+import { numbersIn } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
 import type { Access, Ask } from '../../support/zookeeper/asks.js';
 import { missingForJava } from '../../support/zookeeper/java.js';
@@ -85,21 +87,17 @@ test('a tree moves from ZooKeeper, again after it was killed, and from one clust
   await using client = connect(cluster.endpoints);
 
   const plain = await processes.run('tree', 'import', '--from', `zk://127.0.0.1:${port}/app`);
-  expect(plain).toMatchObject({
-    code: 1,
-    out: `${JOBS + 2} nodes created, 1 ephemeral, not copied, 1 left out\n`,
-    err: expect.stringContaining('/app/config/own: left out: ZooKeeper lets only others read it'),
-  });
+  expect(plain.code).toBe(1);
+  expect(numbersIn(plain.out)).toEqual([JOBS + 2, 1, 1]);
+  expect(plain.err).toContain('/app/config/own');
   const whole = await processes.run(
     'tree',
     'import',
     '--from',
     `zk://ann:secret@127.0.0.1:${port}/app`,
   );
-  expect(whole).toMatchObject({
-    code: 0,
-    out: `2 nodes created, ${JOBS + 2} there already, 1 ephemeral, not copied\n`,
-  });
+  expect(whole.code).toBe(0);
+  expect(numbersIn(whole.out)).toEqual([2, JOBS + 2, 1]);
   const { path } = await client.create('/app/jobs/job-', '', { sequential: true });
   expect(path).toBe(`/app/jobs/job-${number(JOBS)}`);
   expect(await client.get('/app/config')).toMatchObject({ stat: { version: 3 } });
@@ -109,17 +107,17 @@ test('a tree moves from ZooKeeper, again after it was killed, and from one clust
   const gone = await processes.run('tree', 'import', '--from', `zk://127.0.0.1:${port}/app`);
   expect(gone).toMatchObject({
     code: 1,
-    err: expect.stringContaining(`ZooKeeper at 127.0.0.1:${port}`),
+    err: mentioning(`127.0.0.1:${port}`),
   });
 
   const exported = await processes.run('tree', 'export', '/app/jobs');
-  expect(exported).toMatchObject({ code: 0, err: `exported ${JOBS - 1} nodes\n` });
+  expect([exported.code, numbersIn(exported.err)]).toEqual([0, [JOBS - 1]]);
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-import-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const file = join(folder, 'jobs.jsonl');
   writeFileSync(file, exported.out);
   const copied = await processes.run('tree', 'import', file, '--to', '/copy');
-  expect(copied).toMatchObject({ code: 0, out: `${JOBS - 1} nodes created\n` });
+  expect([copied.code, numbersIn(copied.out)]).toEqual([0, [JOBS - 1]]);
   const again = await processes.run('tree', 'export', '/copy');
   expect(again.out.replaceAll('"/copy', '"/app/jobs')).toBe(exported.out);
 }, 120_000);

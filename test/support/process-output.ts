@@ -1,0 +1,47 @@
+/** Extracts the parts of a process's output that tests can match without pinning its wording. */
+import { redact } from './redact.js';
+
+/** For the `values` of `stable`: member names that depend on an election, and measured times. */
+export const MEMBER_NAME = /\br\d\b/g;
+export const DURATION = /\b(?:\d+(?:\.\d+)? ?(?:ms|s|m|h))+\b/g;
+/** The user, host and principal that the audit log records for a command. */
+export const OPERATOR = /[\w.-]+@[\w.-]+(?: as [\w:.]*\w)?/g;
+
+/** Like `redact`, and also replaces revisions, sessions, their labels, ports and short times. */
+export function stable(output = '', values: Parameters<typeof redact>[1] = {}): string {
+  return redact(output, values)
+    .replace(/\b(rev|revision) \d+/g, '$1 <revision>')
+    .replace(/\bpid \d+ on [\w.-]+/g, 'pid <pid> on <host>')
+    .replace(/\b0x[0-9a-f]+/g, '<session>')
+    .replace(/127\.0\.0\.1:\d{4}\b/g, '127.0.0.1:<port>')
+    .replace(/\b\d\d:\d\d\b/g, '<time>')
+    .trimEnd();
+}
+
+/** The whole numbers in `text`, in order. Digits within a name such as `r1` do not count. */
+export function numbersIn(text = ''): number[] {
+  return (text.match(/\b\d+\b/g) ?? []).map(Number);
+}
+
+/** The JSON records in a member's log that have this `event`. */
+export function logRecords(log: string, event: string): Record<string, unknown>[] {
+  // The first line may be truncated, and the last one incomplete.
+  return log
+    .split('\n')
+    .filter((line) => line.startsWith('{"level"') && line.endsWith('}'))
+    .map((line) => JSON.parse(line) as Record<string, unknown>)
+    .filter((record) => record.event === event);
+}
+
+/** The `event` of every record in a member's log. */
+export function logEvents(log: string): string[] {
+  return [...log.matchAll(/"event":"([^"]+)"/g)].map((match) => match[1]!);
+}
+
+/** What a member printed besides its JSON log: the error that it exited with. */
+export function exitMessage(log: string): string {
+  return log
+    .split('\n')
+    .filter((line) => line !== '' && !line.startsWith('{') && !line.startsWith('ready '))
+    .join('\n');
+}
