@@ -13,9 +13,9 @@ export const SLOW_TESTS = [
   'test/e2e/{causes,dashboards,dns,eureka-clients,ids,mass-loss,moving-address,prometheus,refused-servers,render}.test.ts',
   'test/e2e/{diverged-state,foreign-revisions,installed,kubernetes-mirror,lab,leader-killed,lost-disk,mirror,namespaces,new-join-secret,one-file,projects,python,quiet-alarms,rolling-deploys}.test.ts',
   'test/e2e/{one-member-reached,replaced-cluster,secrets,splits,stalled-disk,standstill,static-stability,true-sentences,without-descriptors,without-sdk*,wrapped-programs,wrong-members}.test.ts',
-  'test/integrations/redis-examples.test.ts',
+  'test/e2e/examples/redis.test.ts',
   'test/page/{access,appearance,live,surroundings,values}.test.ts',
   'test/sim/{disk-faults,more-seeds}.test.ts',
   'test/storage/{crash,level-damage,mutated-start}.test.ts',
-  'test/server/damaged-disk.test.ts',
+  'test/robustness/storage/damaged-disk.test.ts',
 ];

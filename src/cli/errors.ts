@@ -185,7 +185,7 @@ function systemErrorIn(error: unknown): NodeJS.ErrnoException | undefined {
 }
 
 /**
- * What helps, where a code alone does not tell causes apart. Each is produced for real by a test of its own in `test/e2e/causes.test.ts`: a
+ * What helps, where a code alone does not tell causes apart. Each is produced for real by a test of its own in `test/e2e/diagnostics/causes.test.ts`: a
  * row that fits no failure any more is found there.
  */
 interface Cause {

@@ -13,7 +13,7 @@ const HEAP_MB = 8_000;
 
 try {
   const { values } = parseArgs({ options: { world: { type: 'string' } } });
-  const compiled = compile('test/raft/worlds/tsconfig.json', 'rollcall-worlds');
+  const compiled = compile('test/support/raft/worlds/tsconfig.json', 'rollcall-worlds');
   const build = copyBuild(compiled, 'rollcall-worlds-opened');
   openFields(build, 'src/raft');
   const program = programOf(build, 'worlds.js');

@@ -123,7 +123,7 @@ async function main() {
   });
   const bugs = readPlants(positionals);
   const builds = {
-    worlds: compile('test/raft/worlds/tsconfig.json', 'rollcall-worlds'),
+    worlds: compile('test/support/raft/worlds/tsconfig.json', 'rollcall-worlds'),
     simulator: copyBuild(compile('test/sim/tsconfig.json', 'rollcall-sim'), 'rollcall-planted'),
   };
   const jobs = Number(values.jobs ?? availableParallelism());

@@ -13,7 +13,7 @@ import { parseArgs } from 'node:util';
 import { root } from '../../scripts/staleness.mjs';
 import { readNumber } from './programs.mjs';
 
-const TEST = 'test/doors/zookeeper/differ/differ.test.ts';
+const TEST = 'test/compat/zookeeper/differ.test.ts';
 const POM = join(root, 'test/support/programs/zookeeper/suites/pom.xml');
 
 function readOptions() {

@@ -10,7 +10,7 @@ import { segmentName } from '../../../src/storage/log/segment.js';
 import { MemoryDisk } from '../../../src/storage/memory-disk.js';
 import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
 import { openMemoryStorage } from '../../../src/storage/open.js';
-import { LAST_INDEX, startMember, storeMember } from '../../storage/stored-member.js';
+import { LAST_INDEX, startMember, storeMember } from '../../support/storage/stored-member.js';
 import {
   createRandom,
   entriesOf,
@@ -19,7 +19,7 @@ import {
   open,
   run,
   vote,
-} from '../../storage/wal-support.js';
+} from '../../support/storage/wal-support.js';
 import { roundTrip, type Target } from '../target.js';
 
 const SIZES = { segmentBytes: 2_048, allocateBytes: 1_024 };

@@ -28,12 +28,12 @@ import {
 import { encodeFrame, FrameReader, PREFACE } from '../../../src/transport/link/frame.js';
 import { firstHistory } from '../../../src/types/history.js';
 import { asClusterId, asMemberId } from '../../../src/types/ids.js';
-import { anyConfiguration, anyMessage, anyRun } from '../../codec/arbitraries.js';
-import { anyBody, anyOutcome } from '../../codec/command-arbitraries.js';
-import { anyPeerMessage, encodePeerMessages } from '../../codec/peer-arbitraries.js';
-import { anyRow, encodedRow } from '../../codec/row-arbitraries.js';
-import { metaAt } from '../../contract/state-database.js';
-import { entryBytes, versionOf } from '../../tree/driver.js';
+import { anyConfiguration, anyMessage, anyRun } from '../../support/codec/arbitraries.js';
+import { anyBody, anyOutcome } from '../../support/codec/command-arbitraries.js';
+import { anyPeerMessage, encodePeerMessages } from '../../support/codec/peer-arbitraries.js';
+import { anyRow, encodedRow } from '../../support/codec/row-arbitraries.js';
+import { metaAt } from '../../support/contract/state-database.js';
+import { entryBytes, versionOf } from '../../support/tree/driver.js';
 import { roundTrip, type Target } from '../target.js';
 
 /** The same in every run. */

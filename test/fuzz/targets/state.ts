@@ -5,8 +5,8 @@
 import { decodeCommand } from '../../../src/codec/command.js';
 import { Tree } from '../../../src/tree/tree.js';
 import { asRevision, asTerm } from '../../../src/types/ids.js';
-import { anyBody } from '../../codec/command-arbitraries.js';
-import { entryBytes, START } from '../../tree/driver.js';
+import { anyBody } from '../../support/codec/command-arbitraries.js';
+import { entryBytes, START } from '../../support/tree/driver.js';
 import type { Target } from '../target.js';
 import { samples } from './formats.js';
 

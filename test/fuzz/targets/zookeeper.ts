@@ -3,7 +3,7 @@
 import { Frames } from '../../../src/doors/zookeeper/jute/framing.js';
 import type { Asked } from '../../../src/doors/zookeeper/jute/messages.js';
 import { decodeConnect, decodeRequest } from '../../../src/doors/zookeeper/jute/requests.js';
-import { CLIENTS, readSaid, requestsSaid } from '../../doors/zookeeper/jute/said.js';
+import { CLIENTS, readSaid, requestsSaid } from '../../support/doors/zookeeper/jute/said.js';
 import { connectBytes, frame, requestBytes } from '../../support/jute.js';
 import { roundTrip, type Target } from '../target.js';
 

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { ConsulHarness } from '../../doors/consul/asking.js';
+import { ConsulHarness } from '../../support/doors/consul/asking.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
 
 const time = new FastForwardClock();

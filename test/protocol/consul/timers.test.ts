@@ -1,6 +1,6 @@
 /** TTL checks and blocking queries, in virtual time. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { ConsulHarness } from '../../doors/consul/asking.js';
+import { ConsulHarness } from '../../support/doors/consul/asking.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
 
 async function start() {

@@ -5,8 +5,8 @@ import { decode, encode, type OptAnswer } from 'dns-packet';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { openDnsDoor } from '../../../src/doors/dns/server.js';
 import { services } from '../../../src/rpc/definitions.js';
-import { question } from '../../doors/dns/ask.js';
-import { Harness } from '../../doors/grpc/harness.js';
+import { question } from '../../support/doors/dns/ask.js';
+import { Harness } from '../../support/doors/grpc/harness.js';
 
 let harness: Harness;
 beforeAll(async () => {

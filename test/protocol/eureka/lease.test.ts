@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { openEurekaDoor } from '../../../src/doors/eureka/server.js';
-import { Harness } from '../../doors/grpc/harness.js';
+import { Harness } from '../../support/doors/grpc/harness.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
 
 const headers = { accept: 'application/json', 'content-type': 'application/json' };

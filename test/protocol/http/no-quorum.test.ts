@@ -7,7 +7,7 @@ import type { DoorOpener } from '../../../src/server/door.js';
 import { RollcallError } from '../../../src/types/errors.js';
 import { firstHistory } from '../../../src/types/history.js';
 import { asClusterId } from '../../../src/types/ids.js';
-import { memberWith } from '../../doors/member.js';
+import { memberWith } from '../../support/doors/member.js';
 
 /** Injected into the error, to tell it from any other with the same status. */
 const MARKER = 'injected-failure';

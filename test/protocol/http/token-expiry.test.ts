@@ -5,7 +5,7 @@ import { tokenText } from '../../../src/codec/token.js';
 import type { AccessRule } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
 import type { Outgoing } from '../../../src/rpc/shapes.js';
-import { type Events, HttpHarness } from '../../doors/http/asking.js';
+import { type Events, HttpHarness } from '../../support/doors/http/asking.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
 
 const SECRET = 's'.repeat(43);

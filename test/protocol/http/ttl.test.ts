@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { HttpHarness } from '../../doors/http/asking.js';
+import { HttpHarness } from '../../support/doors/http/asking.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
 
 test('a REST registration expires after its TTL unless it is renewed', async () => {

@@ -14,7 +14,7 @@ import { startMember } from '../../../src/server/main.js';
 import { restoreBackup } from '../../../src/server/recover/restore.js';
 import { systemTime } from '../../../src/time/system.js';
 import { DEFAULT_CLUSTER } from '../../../src/types/history.js';
-import { SILENT } from '../../doors/grpc/harness.js';
+import { SILENT } from '../../support/doors/grpc/harness.js';
 import { errorWith } from '../../support/errors.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
 import { PATIENCE_MS } from '../../support/patience.js';

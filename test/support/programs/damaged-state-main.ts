@@ -9,9 +9,9 @@ import { join } from 'node:path';
 import { createLevelDatabases } from '../../../src/storage/level-state-database.js';
 import { type Row, StateDamage, type StateDatabase } from '../../../src/storage/state-database.js';
 import type { Random } from '../../../src/types/ports.js';
-import { metaAt } from '../../contract/state-database.js';
-import { type Mutation, mutate } from '../../storage/mutations.js';
-import { createRandom } from '../../storage/wal-support.js';
+import { metaAt } from '../contract/state-database.js';
+import { type Mutation, mutate } from '../storage/mutations.js';
+import { createRandom } from '../storage/wal-support.js';
 
 /** Three become tables, the last stays in LevelDB's log. */
 const CHECKPOINTS = 4;

@@ -4,7 +4,7 @@
  */
 
 import { Coverage } from '../../fuzz/coverage.js';
-import { createRandom } from '../../storage/wal-support.js';
+import { createRandom } from '../storage/wal-support.js';
 
 const TURN_MS = 5_000;
 

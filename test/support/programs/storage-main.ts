@@ -5,8 +5,8 @@ import { mintMemberId } from '../../../src/storage/identity.js';
 import { createCryptoRandom, type OpenedLog, openStorage } from '../../../src/storage/open.js';
 import { firstHistory } from '../../../src/types/history.js';
 import { asClusterId } from '../../../src/types/ids.js';
-import { metaAt, rowOf } from '../../contract/state-database.js';
-import { base, FOUNDERS, run, vote } from '../../storage/wal-support.js';
+import { metaAt, rowOf } from '../contract/state-database.js';
+import { base, FOUNDERS, run, vote } from '../storage/wal-support.js';
 
 const STDOUT = 1;
 const say = (line: string): void => {

@@ -2,9 +2,9 @@
  * Searches small worlds of a raft core whose private fields are opened: one line a world, and the shortest way to
  * a violation. Started by `node test/tools/model-check.mjs` and by tests, which take the findings as lines of JSON.
  */
-import { WORLDS } from '../../raft/worlds/published.js';
-import { type Findings, Search } from '../../raft/worlds/search.js';
-import { type Bounds, describeBounds } from '../../raft/worlds/world.js';
+import { WORLDS } from '../raft/worlds/published.js';
+import { type Findings, Search } from '../raft/worlds/search.js';
+import { type Bounds, describeBounds } from '../raft/worlds/world.js';
 
 interface Wish {
   /** All published ones when left out. */

@@ -6,7 +6,7 @@ import type { Answer, Query } from '../../../../src/server/query.js';
 import type { CommandBody } from '../../../../src/types/command.js';
 import type { EventBatch } from '../../../../src/types/event.js';
 import { asRevision } from '../../../../src/types/ids.js';
-import { commandOf, Driver, openBody } from '../../../tree/driver.js';
+import { commandOf, Driver, openBody } from '../../../support/tree/driver.js';
 import type { AppliedEntry, History, OperationRecord } from '../history.js';
 import { isMeant } from '../model/equal.js';
 import { type ClientRecorder, Recorder, type WatchTerms } from '../recorder.js';

@@ -1,0 +1,151 @@
+/**
+ * Goal: programs of Consul's users follow and register here as they are, whatever becomes of servers and members. Method: one story
+ * that all of them live through at once, with three real members, and 20 requests a second through Traefik.
+ */
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import { TestCluster } from '../../support/cluster.js';
+import { FOLLOWERS, type Follower } from '../../support/consul/followers.js';
+import { balance, findPrograms, type Programs } from '../../support/consul/programs.js';
+import { Story } from '../../support/consul/story.js';
+import { figure } from '../../support/drill.js';
+import { Program } from '../../support/languages.js';
+import { needs } from '../../support/needs.js';
+import { freePorts } from '../../support/ports.js';
+import { Traffic } from '../../support/traffic.js';
+
+/** Go compiles consul-template where nobody ever did: a minute of a whole machine. */
+const PREPARING_MS = 600_000;
+const STORY_MS = 180_000;
+/** Longer than the checks of 3 s that stand behind the registrations. */
+const WITHOUT_MEMBERS_MS = 5_000;
+/** For the last callers of a server that has deregistered. */
+const LINGER_MS = 2_000;
+const NAMES = ['go', 'python', 'npm', 'template', 'prometheus', 'traefik'] as const;
+
+const folder = mkdtempSync(join(tmpdir(), 'rollcall-consul-'));
+const ends: (() => unknown)[] = [];
+let programs: Programs;
+
+beforeAll(async () => {
+  programs = await findPrograms(folder);
+}, PREPARING_MS);
+afterAll(async () => {
+  for (const end of ends.reverse()) await end();
+  rmSync(folder, { recursive: true, force: true });
+});
+
+/** Answers with its port. */
+async function startServer(port: number): Promise<() => void> {
+  const server = createServer((_, response) => response.end(String(port)));
+  await once(server.listen(port, '127.0.0.1'), 'listening');
+  const stop = () => {
+    server.close();
+    server.closeAllConnections();
+  };
+  ends.push(stop);
+  return stop;
+}
+
+/** All that this machine has, each at the first member. */
+async function startFollowers(
+  door: number,
+): Promise<Map<string, Follower & { readonly port: number }>> {
+  const followers = new Map<string, Follower & { readonly port: number }>();
+  for (const name of NAMES) {
+    const command = programs[name];
+    if (typeof command === 'string') continue;
+    const ports = (await freePorts(2)) as [number, number];
+    const follower = FOLLOWERS[name](command, { folder, address: `127.0.0.1:${door}`, ports });
+    ends.push(() => follower.program.kill());
+    followers.set(name, { ...follower, port: ports[0] });
+  }
+  return followers;
+}
+
+/** Each registers a server by the client of another language, as far as this machine has them. */
+function registrarsAt(address: string): (nth: number, port: number) => Promise<Program> {
+  const clients = [programs.go, programs.python, programs.npm].filter(
+    (found) => typeof found !== 'string',
+  );
+  return async (nth, port) => {
+    const act = ['serve', address, 'web', `server-${nth}`, String(port)];
+    const program = new Program([...clients[nth % clients.length]!, ...act], folder);
+    ends.push(() => program.kill());
+    await program.until(/^registered$/);
+    return program;
+  };
+}
+
+let told: { readonly story: Story; readonly traffic: Traffic | undefined };
+
+async function tell(): Promise<typeof told> {
+  const onEnd = (close: () => Promise<void>) => void ends.push(close);
+  const cluster = await TestCluster.start({ consul: true, onEnd });
+  const doors = cluster.members.map(({ consulPort }) => consulPort);
+  const [p0, p1, p2, p3] = (await freePorts(4)) as [number, number, number, number];
+  const [, stop1, stop2] = [await startServer(p0), await startServer(p1), await startServer(p2)];
+  await startServer(p3);
+  const followers = await startFollowers(doors[0]!);
+  const story = new Story(followers);
+  const roll = connect(cluster.endpoints);
+  ends.push(() => roll.close());
+  const balanced = await balance([...doors].reverse());
+  ends.push(balanced.close);
+  const register = registrarsAt(balanced.address);
+  const registrars: Program[] = [];
+  const registerAll = async () => {
+    for (const [nth, port] of [p0, p1, p2].entries()) registrars.push(await register(nth, port));
+  };
+
+  await story.shows('three register', registerAll, { well: [p0, p1, p2] });
+  const traefik = followers.get('traefik');
+  const through = traefik && { name: 'Traefik', port: traefik.port };
+  const traffic = through && new Traffic(through, () => story.phase);
+  const joins = () => roll.register('web', { port: p3, address: '127.0.0.1' }, { id: 'sdk' });
+  await story.shows('one joins by the SDK', joins, { well: [p0, p1, p2, p3] });
+  const drains = () => roll.admin.drain('web', 'sdk');
+  await story.shows('it is drained', drains, { well: [p0, p1, p2], ill: [p3] });
+  const isAsked = () => registrars[1]!.child.kill('SIGTERM');
+  await story.shows('SIGTERM', isAsked, { well: [p0, p2], ill: [p3] });
+  setTimeout(stop1, LINGER_MS);
+  await story.shows('its registrar is killed', () => registrars[2]!.kill(), {
+    well: [p0],
+    ill: [p3],
+  });
+  setTimeout(stop2, LINGER_MS);
+  // All registrars speak to this one.
+  await story.stays('a member is killed', () => cluster.kill('r3'), WITHOUT_MEMBERS_MS);
+  await story.stays('one member is left', () => cluster.kill('r2'), WITHOUT_MEMBERS_MS);
+  await traffic?.end();
+  return { story, traffic };
+}
+
+test(
+  'the story is told to all programs that this machine has',
+  async () => {
+    const found = NAMES.filter((name) => typeof programs[name] !== 'string');
+    told = await tell();
+    expect(found.length).toBeGreaterThan(0);
+  },
+  STORY_MS,
+);
+
+test.for(NAMES)('%s sees everything that happens, and nothing else', (name, context) => {
+  const found = programs[name];
+  needs(context, typeof found === 'string' ? found : undefined);
+  expect(told.story.problems.get(name) ?? []).toEqual([]);
+});
+
+test('no request through Traefik fails', (context) => {
+  needs(context, typeof programs.traefik === 'string' ? programs.traefik : undefined);
+  const { answers, failures } = told.traffic!;
+  figure('answered through Traefik', [...answers].map((one) => one.join(' ')).join(', '));
+  expect(failures).toEqual([]);
+  expect([...answers.values()].reduce((sum, count) => sum + count, 0)).toBeGreaterThan(200);
+});

@@ -1,0 +1,94 @@
+/**
+ * Goal: services move from a running Consul one by one, and callers here have all of them meanwhile. Method: Consul's last free
+ * version, `rollcall mirror`, and a service that registers at a member instead.
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import { TestCluster } from '../../support/cluster.js';
+import { type Found, fetched, fromConda } from '../../support/consul/programs.js';
+import { until } from '../../support/drill.js';
+import { Program } from '../../support/languages.js';
+import { needs } from '../../support/needs.js';
+import { freePorts } from '../../support/ports.js';
+import { Processes } from '../../support/processes.js';
+
+const PREPARING_MS = 600_000;
+const TEST_MS = 120_000;
+
+const folder = mkdtempSync(join(tmpdir(), 'rollcall-consul-mirror-'));
+let consul: Found;
+beforeAll(async () => {
+  consul = await fetched('micromamba', () => fromConda(folder, 'consul', '1.7.3'));
+}, PREPARING_MS);
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+async function put(address: string, path: string, body: object = {}): Promise<void> {
+  const options = { method: 'PUT', body: JSON.stringify(body) };
+  const response = await fetch(`http://${address}/v1/agent/${path}`, options);
+  expect(response.status, await response.text()).toBe(200);
+}
+
+async function startConsul(command: readonly string[]) {
+  const [http, server, lan, wan] = (await freePorts(4)) as [number, number, number, number];
+  const ports = [`-server-port=${server}`, `-serf-lan-port=${lan}`, `-serf-wan-port=${wan}`];
+  const off = ['-dns-port=-1', '-grpc-port=-1', '-bind=127.0.0.1', '-node=c1'];
+  const args = ['agent', '-dev', `-http-port=${http}`, ...ports, ...off];
+  const program = new Program([...command, ...args], folder);
+  onTestFinished(() => program.kill());
+  const address = `127.0.0.1:${http}`;
+  const leader = () => fetch(`http://${address}/v1/status/leader`).catch(() => undefined);
+  await until(async () => ((await (await leader())?.text()) ?? '').includes(':'), 'Consul leads');
+  return { program, address };
+}
+
+test(
+  'callers here have the services of a Consul, also when it is dead, and one after the other moves',
+  async (context) => {
+    needs(context, typeof consul === 'string' ? consul : undefined);
+    const old = await startConsul(consul as readonly string[]);
+    const cluster = await TestCluster.start({ members: 1, consul: true });
+    const roll = connect(cluster.endpoints);
+    onTestFinished(() => roll.close());
+    const processes = new Processes();
+    processes.endpoints = cluster.endpoints;
+    onTestFinished(() => processes.stopAll());
+    const shows = (wanted: readonly string[]) =>
+      until(async () => {
+        const { instances } = await roll.instances('web');
+        const seen = instances.map(({ id, state, port }) => `${id} ${state} ${port}`).sort();
+        return seen.join() === wanted.join() && instances;
+      }, wanted.join());
+
+    const web = { Name: 'web', Address: '10.0.0.1', Tags: ['version=2', 'urlprefix-/a'] };
+    await put(old.address, 'service/register', { ...web, ID: 'web/1', Port: 1 });
+    const Check = { TTL: '60s', Status: 'passing' };
+    await put(old.address, 'service/register', { Name: 'web', ID: 'two', Port: 2, Check });
+    const mirror = processes.start('mirror', `consul://${old.address}`, '--as', 'old');
+    const [one, two] = await shows(['old-two@c1 UP 2', 'old-web%2F1@c1 UP 1']).then((found) =>
+      [...found].sort((a, b) => a.port - b.port),
+    );
+    expect(one).toMatchObject({ address: '10.0.0.1', weight: 100, tags: { version: '2' } });
+    expect(two).toMatchObject({ address: '127.0.0.1' });
+    // Who follows by Consul's API sees them as before.
+    const door = `127.0.0.1:${cluster.members[0]!.consulPort}`;
+    const asked = await fetch(`http://${door}/v1/health/service/web?tag=urlprefix-/a`);
+    expect(await asked.json()).toMatchObject([{ Service: { ID: 'web/1', Tags: web.Tags } }]);
+
+    await put(old.address, 'check/fail/service:two');
+    await shows(['old-two@c1 DOWN 2', 'old-web%2F1@c1 UP 1']);
+    await put(old.address, 'service/deregister/two');
+    await shows(['old-web%2F1@c1 UP 1']);
+    await put(old.address, 'service/register', { ...web, ID: 'three', Port: 3 });
+    await shows(['old-three@c1 UP 3', 'old-web%2F1@c1 UP 1']);
+
+    await put(door, 'service/register', { ...web, ID: 'web/1', Port: 1 });
+    await shows(['old-three@c1 UP 3', 'web%2F1@127.0.0.1 UP 1']);
+    await old.program.kill();
+    await mirror.until(({ err }) => err.includes('its instances stay on the roll') || undefined);
+    await shows(['old-three@c1 UP 3', 'web%2F1@127.0.0.1 UP 1']);
+  },
+  TEST_MS,
+);

@@ -1,0 +1,163 @@
+/**
+ * Goal: programs that use Eureka lose no request with Rollcall in its place, while servers join, drain and leave, and members die.
+ * Method: the published clients of three languages, unchanged, at 20 requests a second each, and a Prometheus that follows the same list.
+ */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { stringify } from 'yaml';
+import { connect } from '../../../src/client/index.js';
+import { TestCluster } from '../../support/cluster.js';
+import { figure, until } from '../../support/drill.js';
+import { type EurekaClient, fetchClients, prometheusMissing } from '../../support/eureka.js';
+import { Program, removeFolder } from '../../support/languages.js';
+import { needs } from '../../support/needs.js';
+import { freePorts } from '../../support/ports.js';
+
+const SERVER = fileURLToPath(new URL('../../support/programs/dns-served.mjs', import.meta.url));
+const NAMES = ['npm', 'python', 'netflix'];
+/** For what a program sees by itself, and where nobody else hurries it. */
+const PATIENCE_MS = 40_000;
+
+const folder = mkdtempSync(join(tmpdir(), 'rollcall-eureka-'));
+const ending: (() => unknown)[] = [() => removeFolder(folder)];
+const running = new Map<string, Program>();
+/** What each had printed when it had gone through everything but the death of a server. */
+const heard = new Map<string, readonly string[]>();
+let clients: readonly EurekaClient[];
+let cluster: TestCluster;
+let roll: ReturnType<typeof connect>;
+let serverPort: number;
+let targets: () => Promise<string>;
+
+const host = (i: number) => `127.0.1.${i}:${serverPort}`;
+
+async function serve(i: number): Promise<ChildProcess> {
+  const args = [SERVER, cluster.endpoints.join(), `127.0.1.${i}`, `${serverPort}`];
+  const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
+  ending.push(() => child.kill('SIGKILL'));
+  await once(child.stdout, 'data');
+  return child;
+}
+
+/** Every program, and Prometheus, calls these servers and no others. */
+async function untilSeen(...servers: number[]): Promise<void> {
+  const now = servers.map(host).join(' ');
+  const last = ({ lines }: Program) => lines.findLast((line) => line.startsWith('sees'));
+  for (const [name, program] of running)
+    await until(() => last(program) === `sees ${now}`, `${name} sees ${now}`, PATIENCE_MS);
+  if (prometheusMissing() === undefined)
+    await until(async () => (await targets()) === now, `Prometheus sees ${now}`, PATIENCE_MS);
+}
+
+interface Targets {
+  readonly data: {
+    readonly activeTargets: readonly { readonly discoveredLabels: Record<string, string> }[];
+  };
+}
+
+function startPrometheus(port: number, server: string): void {
+  const eureka = { server, refresh_interval: '1s' };
+  const job = { job_name: 'eureka', eureka_sd_configs: [eureka] };
+  const file = join(folder, 'prometheus.yaml');
+  writeFileSync(file, stringify({ scrape_configs: [job] }));
+  const storage = `--storage.tsdb.path=${join(folder, 'prometheus')}`;
+  const args = [`--config.file=${file}`, storage, `--web.listen-address=127.0.0.1:${port}`];
+  const child = spawn('prometheus', args, { stdio: 'ignore' });
+  ending.push(async () => child.kill('SIGKILL') && (await once(child, 'exit')));
+  targets = async () => {
+    const answer = await fetch(`http://127.0.0.1:${port}/api/v1/targets`).catch(() => undefined);
+    const said = (await answer?.json().catch(() => undefined)) as Targets | undefined;
+    const labels = said?.data.activeTargets.map(({ discoveredLabels }) => discoveredLabels) ?? [];
+    // It has those that drain as well, as with a Eureka of Netflix.
+    const mine = labels.filter(
+      (one) =>
+        one.__meta_eureka_app_name === 'WEB' && one.__meta_eureka_app_instance_status === 'UP',
+    );
+    return mine
+      .map(({ __address__: address }) => address)
+      .sort()
+      .join(' ');
+  };
+}
+
+async function startAll(): Promise<void> {
+  clients = await fetchClients(folder);
+  const onEnd = (close: () => Promise<void>) => void ending.push(close);
+  cluster = await TestCluster.start({ eureka: true, onEnd });
+  roll = connect(cluster.endpoints);
+  ending.push(() => roll.close());
+  const ports = await freePorts(2 + clients.length);
+  serverPort = ports.pop()!;
+  // The last is the one that stays.
+  const members = cluster.members.map(({ eurekaPort }) => `http://127.0.0.1:${eurekaPort}/eureka`);
+  if (prometheusMissing() === undefined) startPrometheus(ports.pop()!, members.at(-1)!);
+  for (const { name, command, env, missing } of clients) {
+    if (missing !== undefined) continue;
+    const program = new Program([...command, members.join(), `${ports.pop()}`], folder, env);
+    running.set(name, program);
+    ending.push(() => program.kill());
+  }
+}
+
+beforeAll(async () => {
+  await startAll();
+  const servers = [await serve(1), await serve(2), await serve(3)];
+  await untilSeen(1, 2, 3);
+  servers.push(await serve(4));
+  await untilSeen(1, 2, 3, 4);
+  servers[0]!.kill('SIGTERM');
+  await once(servers[0]!, 'exit');
+  await untilSeen(2, 3, 4);
+  const { instances } = await roll.instances('web');
+  const drained = instances.find(({ address }) => address === '127.0.1.2')!;
+  await roll.admin.drain('web', drained.id, { reason: 'deploy' });
+  await untilSeen(3, 4);
+  for (const name of ['r1', 'r2']) {
+    await cluster.kill(name);
+    await new Promise((resolve) => setTimeout(resolve, 3_000));
+  }
+  await untilSeen(3, 4);
+  for (const [name, { lines }] of running) heard.set(name, lines);
+  cluster.start('r1');
+  await cluster.untilReady('r1');
+  servers[2]!.kill('SIGKILL');
+  await untilSeen(4);
+}, 180_000);
+
+afterAll(async () => {
+  for (const end of ending.reverse()) await end();
+});
+
+describe.each(NAMES)('%s', (name) => {
+  const missing = () => clients.find((client) => client.name === name)!.missing;
+
+  test('no request failed but to the server that was killed', (context) => {
+    needs(context, missing());
+    const count = (word: string) => heard.get(name)!.filter((line) => line.startsWith(word)).length;
+    figure(`${name}: requests`, count('called'));
+    expect(heard.get(name)!.filter((line) => line.startsWith('failed'))).toEqual([]);
+    expect(count('called')).toBeGreaterThan(100);
+    const later = running.get(name)!.lines.slice(heard.get(name)!.length);
+    const failed = later.filter((line) => line.startsWith('failed'));
+    expect(failed.filter((line) => !line.includes(host(3)))).toEqual([]);
+  });
+
+  test('it is on the roll itself, until it ends', async (context) => {
+    needs(context, missing());
+    const own = async () => (await roll.instances(name)).instances;
+    expect(await own()).toMatchObject([{ state: 'UP' }]);
+    running.get(name)!.child.stdin!.end();
+    await running.get(name)!.ended;
+    expect(await own()).toEqual([]);
+  });
+});
+
+test('Prometheus has the servers that are left as its targets', async (context) => {
+  needs(context, prometheusMissing());
+  expect(await targets()).toBe(host(4));
+});

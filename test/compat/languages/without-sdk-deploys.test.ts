@@ -1,0 +1,162 @@
+/**
+ * Goal: who registers without the SDK comes and goes as quietly as with it. The programs of docs/without-sdk.md speak TLS and show
+ * a token to members that ask for both, drain at SIGTERM, and leave by their own word; deploys of the Python server lose no request.
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { type Client, connect } from '../../../src/client/index.js';
+import { TestCluster } from '../../support/cluster.js';
+import { figure, scaled, until } from '../../support/drill.js';
+import {
+  blocksOf,
+  buildGo,
+  buildJava,
+  buildPython,
+  COMPILE_MS,
+  compileGoLibraries,
+  missingForGo,
+  missingForJavaWithTls,
+  missingForPython,
+  Program,
+  removeFolder,
+  workFolder,
+} from '../../support/languages.js';
+import { freePorts } from '../../support/ports.js';
+import { Processes } from '../../support/processes.js';
+
+const BLOCKS = blocksOf('docs/without-sdk.md');
+const processes = new Processes();
+let certs: string;
+let cluster: TestCluster;
+let closeCluster: () => Promise<void>;
+let client: Client;
+/** Of the programs. */
+let env: NodeJS.ProcessEnv;
+
+async function tokenFor(name: string, role: string): Promise<string> {
+  const { out } = await processes.run('access', 'token', 'create', name, '--role', role);
+  return out.trim();
+}
+
+beforeAll(compileGoLibraries, COMPILE_MS);
+
+beforeAll(async () => {
+  certs = mkdtempSync(join(tmpdir(), 'rollcall-certs-'));
+  await processes.run('cert', 'init', '--dir', certs);
+  for (const name of ['r1', 'r2', 'r3'])
+    await processes.run('cert', 'member', name, '--dir', certs);
+  const flags = ['--tls-dir', certs, '--tls', 'require'];
+  cluster = await TestCluster.start({ flags, onEnd: (close) => (closeCluster = close) });
+  processes.endpoints = cluster.endpoints;
+  process.env.ROLLCALL_CA = join(certs, 'ca.crt');
+  const token = await tokenFor('web', 'service');
+  process.env.ROLLCALL_TOKEN = await tokenFor('root', 'admin');
+  await processes.run('access', 'mode', 'enforce');
+  // Secrets of Kubernetes often end so.
+  env = { ...process.env, ROLLCALL_TOKEN: `${token}\n` };
+  client = connect(cluster.endpoints);
+}, 90_000);
+
+afterAll(async () => {
+  // There is none when the cluster did not start, whose members end below all the same.
+  await client?.close();
+  delete process.env.ROLLCALL_CA;
+  delete process.env.ROLLCALL_TOKEN;
+  await closeCluster();
+  rmSync(certs, { recursive: true });
+});
+
+const LANGUAGES = [
+  ['Python', missingForPython, buildPython],
+  ['Go', missingForGo, buildGo],
+  ['Java', missingForJavaWithTls, buildJava],
+] as const;
+
+function built(build: (typeof LANGUAGES)[number][2]) {
+  const folder = workFolder();
+  onTestFinished(() => removeFolder(folder));
+  const { command, cwd } = build(BLOCKS, folder);
+  return (service: string, port: number): Program => {
+    const program = new Program([...command, service, `${port}`, ...cluster.endpoints], cwd, env);
+    onTestFinished(() => program.kill());
+    return program;
+  };
+}
+
+/** The states that `service` shows after the first. */
+async function statesOf(service: string): Promise<readonly string[]> {
+  const over = new AbortController();
+  onTestFinished(() => over.abort());
+  const states: string[] = [];
+  let isFollowing = false;
+  void (async () => {
+    for await (const event of client.roll(service, { signal: over.signal })) {
+      isFollowing ||= event.type === 'snapshot';
+      if (event.type === 'change') states.push(event.instance.state);
+    }
+  })().catch(() => undefined);
+  await until(() => isFollowing, 'the roll is followed');
+  return states;
+}
+
+test.for(LANGUAGES)(
+  '%s: asked to end, it drains and leaves by its own word',
+  { timeout: 120_000 },
+  async ([language, missing, build], context) => {
+    const lacking = missing();
+    if (lacking !== undefined) return context.skip(`not here: ${lacking}`);
+    const service = language.toLowerCase();
+    const start = built(build);
+    const [port] = await freePorts(1);
+    const program = start(service, port!);
+    await program.until(/UP http:/);
+    const states = await statesOf(service);
+    program.child.kill('SIGTERM');
+    await program.ended;
+    const look = async () => (await client.admin.departures(service))[0];
+    expect(await until(look, 'it left')).toMatchObject({ reason: 'closed', port });
+    expect(states).toEqual(['DRAINING']);
+  },
+);
+
+test('rolling deploys of three Python servers lose no request', async (context) => {
+  const lacking = missingForPython();
+  if (lacking !== undefined) return context.skip(`not here: ${lacking}`);
+  const start = built(buildPython);
+  const ports = await freePorts(3);
+  const servers = ports.map((port) => start('deployed', port));
+  for (const server of servers) await server.until(/^UP /);
+  await using view = await client.discover('deployed').ready({ min: 3 });
+
+  const lost: unknown[] = [];
+  let answered = 0;
+  let isOver = false;
+  const ask = async (): Promise<void> => {
+    while (!isOver) {
+      try {
+        const answer = await view.run(({ url }, { signal }) => fetch(url, { signal }));
+        if (!answer.ok || (await answer.text()) !== 'hello\n') throw new Error(`${answer.status}`);
+        answered++;
+      } catch (error) {
+        lost.push(error);
+      }
+      await sleep(10);
+    }
+  };
+  const callers = Array.from({ length: 4 }, ask);
+  for (let deploy = 0; deploy < scaled(1, 3); deploy++)
+    for (const [i, port] of ports.entries()) {
+      servers[i]!.child.kill('SIGTERM');
+      await servers[i]!.ended;
+      servers[i] = start('deployed', port);
+      await servers[i]!.until(/^UP /);
+    }
+  isOver = true;
+  await Promise.all(callers);
+  figure('requests answered during rolling deploys of Python servers', answered);
+  expect(lost).toEqual([]);
+  expect(answered).toBeGreaterThan(100);
+}, 180_000);

@@ -1,0 +1,137 @@
+/**
+ * Goal: alarms fire for what they say and reach whom they should, dashboards ask what Prometheus understands, and both
+ * name only metrics that members have. Method: the tools of Prometheus and Alertmanager, and the metrics of this build.
+ */
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { expect, onTestFinished, type TestContext, test } from 'vitest';
+import { parse } from 'yaml';
+import { QUERIES, renderDashboards } from '../../../cluster/grafana/generate.mjs';
+import { TABLE as CALLERS } from '../../../src/integrations/metrics/instrument.js';
+import { createMetrics } from '../../../src/server/metrics/metrics.js';
+import { needs } from '../../support/needs.js';
+
+interface Rule {
+  readonly record?: string;
+  readonly alert?: string;
+  readonly expr: string;
+  readonly labels?: Readonly<Record<string, string>>;
+  readonly annotations: Readonly<Record<string, string>>;
+}
+
+const at = (path: string) => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
+const read = (path: string) => readFileSync(at(path), 'utf8');
+const RULES = 'cluster/prometheus/rollcall.rules.yaml';
+const ROUTES = 'cluster/alertmanager/alertmanager.yaml';
+const rules: readonly Rule[] = parse(read(RULES)).groups.flatMap(
+  ({ rules: all }: { readonly rules: readonly Rule[] }) => all,
+);
+const alarms = rules.filter(({ alert }) => alert !== undefined);
+
+/** Its output, where it succeeds; skipped where the tool is missing. */
+function run(context: TestContext, tool: string, ...args: string[]): string {
+  const { status, stdout, stderr, error } = spawnSync(tool, args, { encoding: 'utf8' });
+  needs(context, error && `needs ${tool}`);
+  expect(status, stdout + stderr).toBe(0);
+  return stdout;
+}
+
+test('Prometheus finds each alarm true when it is to be, and only then', (context) => {
+  run(context, 'promtool', 'test', 'rules', at('cluster/prometheus/rollcall.test.yaml'));
+  const tests = read('cluster/prometheus/rollcall.test.yaml');
+  for (const { alert } of alarms) expect(tests).toContain(`alertname="${alert}"`);
+}, 120_000);
+
+test('Prometheus accepts its configuration', (context) => {
+  run(context, 'promtool', 'check', 'config', at('cluster/prometheus/prometheus.yaml'));
+});
+
+test('Alertmanager accepts its configuration, and sends each grade to its own people', (context) => {
+  run(context, 'amtool', 'check-config', at(ROUTES));
+  const receiverOf = (grade: string) =>
+    run(context, 'amtool', 'config', 'routes', 'test', `--config.file=${at(ROUTES)}`, grade).trim();
+  const grades = ['page', 'ticket', 'info', 'watchdog'];
+  const receivers = grades.map((grade) => receiverOf(`severity=${grade}`));
+  expect(receivers).toEqual(['pager', 'desk', 'board', 'heartbeat']);
+});
+
+/** As the head of the rules says it. */
+function gradeBy({ hurts_users: hurts = '', act_now: act = '' }: Rule['annotations']): string {
+  if (act.startsWith('Yes: ')) return 'page';
+  return /^(Yes|Soon): /.test(hurts) ? 'ticket' : 'info';
+}
+
+test('the grade of each alarm follows from its two answers', () => {
+  const graded = alarms.filter(({ labels }) => labels?.severity !== 'watchdog');
+  for (const { alert, labels, annotations } of graded) {
+    expect([alert, gradeBy(annotations)]).toEqual([alert, labels?.severity]);
+    expect(annotations.act_now).toMatch(/^(Yes|No): /);
+  }
+});
+
+test('each alarm says its first step and leads to its own section of the runbook', () => {
+  const sections = read('docs/runbook.md').match(/^## Rollcall\w+$/gm);
+  expect(sections).toEqual(alarms.map(({ alert }) => `## ${alert}`));
+  for (const { alert, annotations } of alarms) {
+    expect(annotations.first_step).toMatch(/\w/);
+    expect(annotations.runbook).toBe(`docs/runbook.md#${alert!.toLowerCase()}`);
+  }
+});
+
+test('cluster/grafana is as `node cluster/grafana/generate.mjs --write` makes it', () => {
+  for (const { path, text } of renderDashboards()) expect(read(path)).toBe(text);
+});
+
+/** What Grafana puts in place of its variables. */
+const filledIn = (expr: string) =>
+  expr.replaceAll('$__rate_interval', '1m').replaceAll(/\$\w+/g, '.*');
+
+test('Prometheus understands every query of the dashboards', (context) => {
+  const folder = mkdtempSync(join(tmpdir(), 'rollcall-queries-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const asked = QUERIES.map(({ expr }, i) => ({ record: `query:${i}`, expr: filledIn(expr) }));
+  const file = join(folder, 'queries.json');
+  writeFileSync(file, JSON.stringify({ groups: [{ name: 'queries', rules: asked }] }));
+  expect(run(context, 'promtool', 'check', 'rules', file)).toContain(`${asked.length} rules found`);
+});
+
+const METRIC = /\b(rollcall_\w+?)(?:_bucket|_count|_sum)?\b|\b(rollcall:\w+)/g;
+const namesIn = (expr: string) =>
+  [...expr.replaceAll(/"[^"]*"/g, '').matchAll(METRIC)].map(
+    ([, plain, recorded]) => plain ?? recorded!,
+  );
+
+test('rules and dashboards name only metrics that there are', async () => {
+  const ofMember = (await createMetrics().registry.getMetricsAsJSON()).map(({ name }) => name);
+  const ofCallers = CALLERS.map(({ name }) => `rollcall_client_${name}`);
+  const recorded = rules.flatMap(({ record }) => record ?? []);
+  const known = new Set([...ofMember, ...ofCallers, ...recorded]);
+  const named = [...rules, ...QUERIES].flatMap(({ expr }) => namesIn(expr));
+  expect(named.length).toBeGreaterThan(50);
+  expect([...new Set(named)].filter((name) => !known.has(name))).toEqual([]);
+});
+
+test('CloudWatch is given every metric that the alarms need', () => {
+  const { receivers } = parse(read('cluster/opentelemetry/cloudwatch.yaml'));
+  const [{ metric_relabel_configs: relabeling }] = receivers.prometheus.config.scrape_configs;
+  const kept = new RegExp(`^(?:${relabeling[0].regex})$`);
+  const needed = rules.flatMap(({ expr }) => namesIn(expr)).filter((name) => !name.includes(':'));
+  expect([...new Set(needed)].filter((name) => !kept.test(name))).toEqual([]);
+});
+
+test('the collector reads from the log what members write there', () => {
+  const logger = new URL('../../../dist/cli/member/logger.js', import.meta.url);
+  const program = `
+    import { createLogger } from '${logger}';
+    createLogger({ name: 'r1', logLevel: 'info' }).warn({ event: 'ports.open' }, 'text');
+  `;
+  const { stderr } = spawnSync(process.execPath, ['--input-type=module', '--eval', program]);
+  const written = Object.keys(JSON.parse(String(stderr)));
+  const config = read('cluster/opentelemetry/errors.yaml');
+  const wanted = [...config.matchAll(/attributes\.(\w+)/g)].map(([, name]) => name);
+  expect(wanted).toContain('level');
+  expect(written).toEqual(expect.arrayContaining(wanted));
+});

@@ -1,0 +1,186 @@
+/**
+ * Goal: every panel of the dashboards has something to show of real members, and a loss can be seen in each that is to show it.
+ * Method: a real Prometheus asks a cluster, a caller and this machine, while most of a service and the leader are lost. Then it
+ * is asked every query as Grafana would. A quarter of an hour passes in fifteen seconds. One server leaves on purpose: those that are
+ * lost with too many others stay on the roll as suspects.
+ */
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer, type Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { Registry } from 'prom-client';
+import { expect, onTestFinished, test } from 'vitest';
+import { QUERIES } from '../../../cluster/grafana/generate.mjs';
+import { type Client, connect, type Discovery, type Registration } from '../../../src/client/index.js';
+import { instrument } from '../../../src/integrations/metrics/index.js';
+import { TestCluster } from '../../support/cluster.js';
+import { Monitoring, monitoringMissing, type Target } from '../../support/monitoring.js';
+import { needs } from '../../support/needs.js';
+import { freePorts } from '../../support/ports.js';
+import { targetOf } from '../../support/sick-clusters.js';
+
+const PROGRAM = fileURLToPath(new URL('../../support/programs/registers-many.mjs', import.meta.url));
+const EXPORTER = 'prometheus-node-exporter';
+const CALM_MS = 12_000;
+const LOST_MS = 12_000;
+const LOOK_EVERY_MS = 2_000;
+const LOOKS_MAX = 10;
+
+/** Where the loss of instances or of the leader must be seen. */
+const TELLING = [
+  'Rollcall: every day: Instances missing',
+  'Rollcall: every day: Losses of members that are survived now',
+  'Rollcall: every day: 1. Services below what is expected',
+  'Rollcall: every day: Instances that are UP',
+  'Rollcall: every day: 2. Who left, and why',
+  'Rollcall: every day: 3. Losses of members that are survived',
+  'Rollcall: at night: Alarms now',
+  'Rollcall: at night: Requests that fail, by caller and service',
+  'Rollcall: at night: If one more member is lost',
+  'Rollcall: at night: Members that answer',
+  'Rollcall: at night: Instances, against a quarter of an hour before',
+  'Rollcall: at night: Elections, and versions that run',
+  'Rollcall: at night: Who left, by service and reason',
+  'Rollcall: one member: Role',
+];
+
+/** Empty while all is well: callers that are behind, and requests that members refused. */
+const QUIET = [
+  'Rollcall: every day: 4. Callers without the newest list',
+  'Rollcall: at night: Callers without the newest list, by member',
+  'Rollcall: one member: Requests that failed',
+];
+
+/** Answers what kills them all. */
+async function startInstances(endpoints: readonly string[], ids: readonly string[]) {
+  const request = JSON.stringify({ endpoints, service: 'web', ids });
+  const child = spawn(process.execPath, [PROGRAM, request], { stdio: ['ignore', 'pipe', 2] });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  await once(child.stdout!, 'data');
+  return () => child.kill('SIGKILL');
+}
+
+/** One that can leave on purpose. */
+async function startOne(client: Client, id: string): Promise<Registration> {
+  const port = await listen(createServer((_, response) => response.end()));
+  return client.register('web', { address: '127.0.0.1', port }, { id });
+}
+
+async function listen(server: Server): Promise<number> {
+  server.listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  onTestFinished(() => void server.close());
+  return (server.address() as AddressInfo).port;
+}
+
+/** Calls the service all the time, and lets Prometheus ask how that goes. */
+async function startCaller(client: Client): Promise<Target> {
+  const registry = new Registry();
+  const web = await client.discover('web').ready();
+  instrument(web, { registry });
+  const server = createServer(async (_, response) => response.end(await registry.metrics()));
+  const port = await listen(server);
+  const calls = setInterval(() => void call(web), 50);
+  onTestFinished(() => clearInterval(calls));
+  return { job: 'callers', addresses: [`127.0.0.1:${port}`] };
+}
+
+async function call(web: Discovery): Promise<void> {
+  await web.run(async ({ url }) => (await fetch(url)).text()).catch(() => {});
+}
+
+/** undefined: it is not installed. */
+async function startExporter(): Promise<Target | undefined> {
+  if (spawnSync(EXPORTER, ['--version']).error !== undefined) return undefined;
+  const [port] = await freePorts(1);
+  const address = `127.0.0.1:${port}`;
+  const child = spawn(EXPORTER, [`--web.listen-address=${address}`], { stdio: 'ignore' });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  return { job: 'node', addresses: [address] };
+}
+
+interface Shown {
+  readonly title: string;
+  /** Each series as text, without its times. */
+  readonly calm: readonly string[];
+  readonly lost: readonly string[];
+}
+
+const within = (expr: string) =>
+  expr.replaceAll('$__rate_interval', '5s').replaceAll('15m', '15s').replaceAll(/\$\w+/g, '.*');
+
+async function look(monitoring: Monitoring, lostAt: number): Promise<readonly Shown[]> {
+  const shown: Shown[] = [];
+  for (const { title, expr } of QUERIES) {
+    const ask = (from: number, to: number) => monitoring.ask(within(expr), from, to);
+    const calm = await ask(lostAt - 4, lostAt - 1);
+    shown.push({ title, calm, lost: await ask(lostAt, Date.now() / 1000 - 1) });
+  }
+  return shown;
+}
+
+/** Panels that have shown nothing at all, and should have. */
+function emptyIn(shown: readonly Shown[], hasMachine: boolean): readonly string[] {
+  const empty = shown.filter(({ calm, lost }) => calm.length + lost.length === 0);
+  const isOfMachine = (title: string) => title.startsWith('Rollcall: the machine itself');
+  return empty
+    .map(({ title }) => title)
+    .filter((title) => !QUIET.includes(title) && (hasMachine || !isOfMachine(title)));
+}
+
+/** Panels that show the same as before, and should not. */
+function silentIn(shown: readonly Shown[]): readonly string[] {
+  const told = shown.filter(({ calm, lost }) => lost.some((series) => !calm.includes(series)));
+  const titles = new Set(told.map(({ title }) => title));
+  return TELLING.filter((title) => !titles.has(title));
+}
+
+test('each panel has something to show, and a loss is seen in each that is to show it', async (context) => {
+  needs(context, monitoringMissing());
+  const cluster = await TestCluster.start();
+  const leader = await cluster.untilLeader();
+  const others = cluster.members.filter(({ name }) => name !== leader);
+  // What the first report tells a member Prometheus sees as no increase: the caller's member must live.
+  const client = connect(
+    others.map(({ clientAddress }) => clientAddress),
+    { learnMembers: false },
+  );
+  onTestFinished(() => client.close());
+  await client.admin.setService('web', { fields: { expected: '10' } });
+  await startInstances(cluster.endpoints, ['a', 'b', 'c']);
+  const lose = await startInstances(cluster.endpoints, ['d', 'e', 'f', 'g', 'h', 'i']);
+  const leaving = await startOne(client, 'j');
+  const exporter = await startExporter();
+  const targets = [
+    targetOf('shown', cluster),
+    await startCaller(client),
+    ...(exporter ? [exporter] : []),
+  ];
+  const monitoring = await Monitoring.start(targets, { interval: '1s', quarter: '15s' });
+
+  await sleep(CALM_MS);
+  const lostAt = Date.now() / 1000;
+  lose();
+  await leaving.close();
+  await cluster.kill(leader);
+  await sleep(LOST_MS);
+
+  const hasMachine = exporter !== undefined;
+  let shown = await look(monitoring, lostAt);
+  for (
+    let i = 0;
+    i < LOOKS_MAX && [...emptyIn(shown, hasMachine), ...silentIn(shown)].length > 0;
+    i++
+  ) {
+    // Sessions that the former leader knew last longer: their servers are lost when the new one has waited for them.
+    await sleep(LOOK_EVERY_MS);
+    // A Prometheus that got no processor for as long as the panels look back has seen nobody leave: so another one does.
+    await (await startOne(client, `another-${i}`)).close();
+    await sleep(LOOK_EVERY_MS);
+    shown = await look(monitoring, lostAt);
+  }
+  expect(emptyIn(shown, hasMachine)).toEqual([]);
+  expect(silentIn(shown)).toEqual([]);
+}, 120_000);

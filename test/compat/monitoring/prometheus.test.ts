@@ -1,0 +1,114 @@
+/**
+ * Goal: Prometheus finds the machines of all services, asks each once, and goes on asking them whatever happens to members. Method: a
+ * real one with the scrape job of cluster/prometheus, and a real node exporter.
+ */
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, onTestFinished, test } from 'vitest';
+import { parse, stringify } from 'yaml';
+import { connect } from '../../../src/client/index.js';
+import { TestCluster } from '../../support/cluster.js';
+import { until } from '../../support/drill.js';
+import { needs } from '../../support/needs.js';
+import { freePorts } from '../../support/ports.js';
+
+const CONFIG = new URL('../../../cluster/prometheus/prometheus.yaml', import.meta.url);
+const TOOLS = ['prometheus', 'prometheus-node-exporter'];
+/** Several looks at the list of targets. */
+const WHILE_MS = 4_000;
+
+function run(program: string, ...args: string[]): void {
+  const child: ChildProcess = spawn(program, args, { stdio: 'ignore' });
+  onTestFinished(async () => {
+    if (child.exitCode === null && child.kill('SIGKILL')) await once(child, 'exit');
+  });
+}
+
+interface Answer {
+  readonly data: { readonly result: readonly { readonly metric: { readonly instance: string } }[] };
+}
+
+/** The job of the machines alone, at this pace and these places. */
+function configFor(member: string, exporterPort: number): string {
+  const { scrape_configs: jobs } = parse(readFileSync(CONFIG, 'utf8'));
+  const job = jobs.find(({ job_name: name }: { readonly job_name: string }) => name === 'node');
+  const [discovery] = job.http_sd_configs;
+  discovery.url = discovery.url.replace('members:8657', member);
+  discovery.refresh_interval = '1s';
+  // The machine below the members is the same.
+  job.static_configs[0].targets = ['127.0.0.1:1'];
+  const config = { global: { scrape_interval: '1s' }, scrape_configs: [job] };
+  return stringify(config).replaceAll(':9100', `:${exporterPort}`);
+}
+
+async function startPrometheus(
+  member: string,
+): Promise<{ readonly url: string; readonly exporter: number }> {
+  const [port, exporter] = (await freePorts(2)) as [number, number];
+  const folder = mkdtempSync(join(tmpdir(), 'rollcall-prometheus-'));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const file = join(folder, 'prometheus.yaml');
+  writeFileSync(file, configFor(member, exporter));
+  const storage = `--storage.tsdb.path=${join(folder, 'data')}`;
+  // A scrape has one second, and the test needs only the memory.
+  const memoryAlone = ['--collector.disable-defaults', '--collector.meminfo'];
+  run('prometheus-node-exporter', `--web.listen-address=:${exporter}`, ...memoryAlone);
+  run('prometheus', `--config.file=${file}`, storage, `--web.listen-address=127.0.0.1:${port}`);
+  return { url: `http://127.0.0.1:${port}`, exporter };
+}
+
+test('a job of ours shows the machines of services, and keeps them without members', async (context) => {
+  const missing = TOOLS.filter((tool) => spawnSync(tool, ['--version']).error !== undefined);
+  needs(context, missing.length === 0 ? undefined : `needs ${missing.join(' and ')}`);
+  const cluster = await TestCluster.start();
+  const client = connect(cluster.endpoints);
+  onTestFinished(() => client.close());
+  const [first, ...others] = ['r1', 'r2', 'r3'];
+  await client.register('web', { address: '127.0.0.1', port: 81 }, { id: 'a' });
+  await client.register('web', { address: '127.0.0.1', port: 82 }, { id: 'b' });
+  await client.register('api', { address: '127.0.0.2', port: 81 }, { id: 'a' });
+  const { url, exporter } = await startPrometheus(cluster.member(first!).httpAddress);
+
+  /** Series of the machines, by where they are. */
+  const machines = async (): Promise<string> => {
+    const query = new URLSearchParams({ query: 'node_memory_MemAvailable_bytes' });
+    const answer = await fetch(`${url}/api/v1/query?${query}`).catch(() => undefined);
+    const said = (await answer?.json().catch(() => undefined)) as Answer | undefined;
+    const found = said?.data.result ?? [];
+    return found
+      .map(({ metric }) => metric.instance)
+      .sort()
+      .join();
+  };
+  const of = (...hosts: string[]) => hosts.map((host) => `${host}:${exporter}`).join();
+  const both = of('127.0.0.1', '127.0.0.2');
+  await until(async () => (await machines()) === both, 'each machine is asked, once');
+
+  const third = await client.register('api', { address: '127.0.0.3', port: 81 }, { id: 'b' });
+  const all = of('127.0.0.1', '127.0.0.2', '127.0.0.3');
+  await until(async () => (await machines()) === all, 'a machine that came is asked');
+  await third.close();
+  await until(async () => (await machines()) === both, 'one that left is not');
+
+  for (const name of others) await cluster.kill(name);
+  await sleep(WHILE_MS);
+  expect(await machines(), 'with one member of three').toBe(both);
+  await cluster.kill(first!);
+  await sleep(WHILE_MS);
+  expect(await machines(), 'without members').toBe(both);
+
+  // It has its own state, and nobody who says that this is still true.
+  cluster.start(first!);
+  const base = `http://${cluster.member(first!).httpAddress}/api/v1`;
+  await until(
+    async () => (await fetch(`${base}/members`).catch(() => undefined))?.ok,
+    'it answers',
+  );
+  for (const path of ['/prometheus', '/prometheus?service=web', '/services/web'])
+    expect((await fetch(`${base}${path}`)).status, path).toBe(503);
+  expect(await machines(), 'with a member that knows nothing yet').toBe(both);
+}, 180_000);

@@ -1,0 +1,115 @@
+/**
+ * Goal: who is called by an alarm is needed: nobody is in 45 busy minutes, and somebody is as soon as a service is gone, although
+ * members have just been restarted, and one is cut off and still shows the service.
+ * Method: real members and servers, and what members show given to the rules, a sample for a quarter of a minute.
+ */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { fileURLToPath } from 'node:url';
+import { expect, onTestFinished, test } from 'vitest';
+import type { Client, Instance, Registration } from '../../../src/client/index.js';
+import type { TestCluster } from '../../support/cluster.js';
+import { until } from '../../support/drill.js';
+import { MemberLinks } from '../../support/member-links.js';
+import { needs } from '../../support/needs.js';
+import { promtoolMissing, Recording } from '../../support/recording.js';
+import { clientOf, startPatiently, targetOf } from '../../support/sick-clusters.js';
+
+const PROGRAM = fileURLToPath(new URL('../../support/programs/registers-many.mjs', import.meta.url));
+const ROUNDS = 3;
+const QUIET_MINUTES = 12;
+/** Nobody has said how many there are to be. Each process has three of them. */
+const HOSTS = ['a', 'b', 'c'];
+const WEB = 8;
+const BATCH = 6;
+
+async function startHost(endpoints: readonly string[], host: string): Promise<ChildProcess> {
+  const ids = [1, 2, 3].map((i) => `${host}${i}`);
+  const request = JSON.stringify({
+    endpoints,
+    service: 'api',
+    ids,
+    options: { sessionTimeoutMs: 20_000 },
+  });
+  const child = spawn(process.execPath, [PROGRAM, request], { stdio: ['ignore', 'pipe', 2] });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  await once(child.stdout!, 'data');
+  return child;
+}
+
+/** A machine that is busy for a while takes nobody off the roll. */
+const PATIENT = { sessionTimeoutMs: 120_000 };
+
+const register = (client: Client, service: string, id: string): Promise<Registration> =>
+  client.register(service, { address: '127.0.0.1', port: 80 }, { id, ...PATIENT });
+
+/** A restart costs a member one scrape. */
+async function restartMembers(cluster: TestCluster, recording: Recording): Promise<void> {
+  for (const { name } of cluster.members) {
+    await cluster.stop(name);
+    await recording.sample();
+    cluster.start(name);
+    await cluster.untilReady(name, 60_000);
+    await recording.sample();
+  }
+}
+
+/** So many of a service that are lost at once stay on the roll, as suspects. */
+const countPresent = (instances: readonly Instance[]): number =>
+  instances.filter(({ suspect }) => suspect !== true).length;
+
+/** Everybody is replaced, two at a time. */
+async function deploy(client: Client, web: Registration[], recording: Recording): Promise<void> {
+  for (let i = 0; i < web.length; i += 2) {
+    await Promise.all([web[i]!.close(), web[i + 1]!.close()]);
+    await recording.sample();
+    for (const at of [i, i + 1]) web[at] = await register(client, 'web', `web-${at}`);
+  }
+}
+
+/** On purpose: all of it is there only while there is work. */
+async function work(client: Client, recording: Recording): Promise<void> {
+  const ids = Array.from({ length: BATCH }, (_, i) => `${i}`);
+  const all = await Promise.all(ids.map((id) => register(client, 'batch', id)));
+  await recording.minutes(1);
+  await Promise.all(all.map((one) => one.close()));
+}
+
+test('no alarm fires in 45 busy minutes with rolling restarts, and one does when a service is gone right after', async (context) => {
+  needs(context, promtoolMissing());
+  const links = new MemberLinks();
+  const cluster = await startPatiently({ peerAddress: links.peerAddress });
+  const recording = new Recording([targetOf('busy', cluster)]);
+  const client = clientOf(cluster);
+  await client.admin.setService('web', { fields: { expected: String(WEB) } });
+  const ids = Array.from({ length: WEB }, (_, i) => `web-${i}`);
+  const web = await Promise.all(ids.map((id) => register(client, 'web', id)));
+  const hosts = new Map<string, ChildProcess>();
+  for (const host of HOSTS) hosts.set(host, await startHost(cluster.endpoints, host));
+  const api = await client.discover('api').ready({ min: 9 });
+
+  for (let round = 0; round < ROUNDS; round++) {
+    await restartMembers(cluster, recording);
+    await deploy(client, web, recording);
+    await work(client, recording);
+    // One machine of three fails, and is back.
+    const host = HOSTS[round % HOSTS.length]!;
+    hosts.get(host)!.kill('SIGKILL');
+    await until(() => countPresent(api.instances) === 6, 'three have gone', 30_000);
+    await recording.sample();
+    hosts.set(host, await startHost(cluster.endpoints, host));
+    await recording.minutes(QUIET_MINUTES);
+  }
+  expect(recording.lengthMinutes).toBeGreaterThanOrEqual(45);
+  expect(recording.fired()).toEqual([]);
+
+  await restartMembers(cluster, recording);
+  const leader = await cluster.untilLeader();
+  links.cutOff(cluster.members.find(({ name }) => name !== leader)!);
+  for (const host of ['a', 'b']) hosts.get(host)!.kill('SIGKILL');
+  // Of those that were connected to the member that is cut off, nobody knows before their time is up.
+  const isGone = async () => countPresent((await client.instances('api')).instances) === 3;
+  await until(isGone, 'six have gone', 60_000);
+  await recording.minutes(3);
+  expect(recording.fired()).toEqual(['busy: RollcallServiceGone', 'busy: RollcallServiceSuspect']);
+}, 900_000);

@@ -1,0 +1,191 @@
+/**
+ * Goal: what a release publishes can be installed into an empty folder, and the first minute goes as its README says. From the
+ * packed packages and the registry that this machine has; every process is a program of somebody who has nothing else.
+ */
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { packPackages } from '../../../scripts/release/packages.mjs';
+import { install } from '../../support/install.js';
+import { blocksOf } from '../../support/languages.js';
+import { needs } from '../../support/needs.js';
+import { freeBasePort } from '../../support/ports.js';
+
+const run = promisify(execFile);
+const WITHIN_MS = 120_000;
+const PATIENCE = { timeout: 30_000, interval: 50 };
+const INSTALL_MS = 600_000;
+const MEMBERS_ONLY = ['level', 'classic-level', 'hono', 'pino', 'commander', 'yaml', 'jose'];
+const [MAJOR, MINOR] = process.versions.node.split('.').map(Number) as [number, number];
+/** The newest that this Node.js runs. */
+const UNDICI = MAJOR > 22 || (MAJOR === 22 && MINOR >= 19) ? 'undici@8.14.1' : 'undici@7.30.2';
+
+let folder: string;
+/** Has `rollcall-client` alone, and undici. */
+let application: string;
+/** Has both packages. */
+let both: string;
+let endpoints: string;
+let missing: string | undefined;
+let stop = async (): Promise<void> => {};
+
+vi.setConfig({ testTimeout: WITHIN_MS });
+
+beforeAll(async () => {
+  folder = mkdtempSync(join(tmpdir(), 'rollcall-installed-'));
+  const [client, whole] = packPackages(folder).map((name) => join(folder, name)) as [
+    string,
+    string,
+  ];
+  application = project('application');
+  both = project('both');
+  missing =
+    (await install(application, [client, UNDICI])) ?? (await install(both, [client, whole]));
+  if (missing === undefined) await startCluster();
+}, INSTALL_MS);
+
+afterAll(async () => {
+  await stop();
+  rmSync(folder, { recursive: true, force: true });
+}, WITHIN_MS);
+
+beforeEach((context) => needs(context, missing));
+
+function project(name: string): string {
+  const path = join(folder, name);
+  mkdirSync(path);
+  writeFileSync(join(path, 'package.json'), '{ "private": true, "type": "module" }');
+  return path;
+}
+
+/** By the command of the installed package. */
+async function startCluster(): Promise<void> {
+  const base = await freeBasePort();
+  const args = ['node_modules/.bin/rollcall', 'dev', '--base-port', String(base)];
+  const dev = spawn(process.execPath, args, { cwd: both, stdio: ['ignore', 'pipe', 'inherit'] });
+  const ended = once(dev, 'exit');
+  stop = async () => {
+    dev.kill('SIGINT');
+    await ended;
+  };
+  for await (const text of dev.stdout.setEncoding('utf8').iterator({ destroyOnReturn: false })) {
+    [, endpoints = ''] = /^ready {2}(\S+)/m.exec(text) ?? [];
+    if (endpoints !== '') break;
+  }
+  dev.stdout.resume();
+  expect(endpoints).not.toBe('');
+}
+
+interface Running {
+  readonly output: () => string;
+  readonly ended: Promise<readonly [code: number | null, signal: string | null]>;
+  readonly end: (signal: NodeJS.Signals) => void;
+}
+
+function start(cwd: string, program: string): Running {
+  const args = ['--input-type=module', '--eval', program];
+  const env = { ...process.env, ROLLCALL_ENDPOINTS: endpoints, NODE_OPTIONS: '' };
+  const child = spawn(process.execPath, args, { cwd, env });
+  let output = '';
+  for (const stream of [child.stdout, child.stderr])
+    stream.setEncoding('utf8').on('data', (text: string) => {
+      output += text;
+    });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  const ended = once(child, 'close') as Promise<[number | null, string | null]>;
+  return { output: () => output, ended, end: (signal) => void child.kill(signal) };
+}
+
+/** What it printed, once it has ended well. */
+async function result(cwd: string, program: string): Promise<string> {
+  const running = start(cwd, program);
+  const [code] = await running.ended;
+  expect(code, running.output()).toBe(0);
+  return running.output().trim();
+}
+
+test('rollcall-client has no package that only members need, and nothing native', async () => {
+  const found = MEMBERS_ONLY.filter((name) => existsSync(join(application, 'node_modules', name)));
+  expect(found).toEqual([]);
+  const { stdout } = await run('find', [join(application, 'node_modules'), '-name', '*.node']);
+  expect(stdout).toBe('');
+});
+
+test('the server of its README is on the roll, its caller finds it, and it ends when told to', async () => {
+  const [server, caller] = blocksOf('scripts/release/client/README.md')
+    .filter(({ language }) => language === 'js')
+    .map(({ text }) => text) as [string, string];
+  const serving = start(application, server);
+  await vi.waitFor(() => expect(serving.output()).toContain(' http://'), PATIENCE);
+  expect(await result(application, caller)).toBe('hello');
+  serving.end('SIGTERM');
+  expect(await serving.ended).toEqual([0, null]);
+});
+
+test('the undici beside it serves fetch, for services and for other hosts', async () => {
+  const program = `
+    import { createServer } from 'node:http';
+    import { connect } from 'rollcall-client';
+    import { createDispatcher } from 'rollcall-client/http';
+    const roll = connect();
+    const server = createServer((_, response) => response.end('hello'));
+    const me = await roll.register('by-fetch', server.listen(0));
+    const dispatcher = createDispatcher(roll);
+    for (const url of ['http://by-fetch.rollcall/', \`http://127.0.0.1:\${server.address().port}/\`])
+      console.log(await (await fetch(url, { dispatcher })).text());
+    await dispatcher.close();
+    await me.close();
+    await roll.close();
+    server.close();`;
+  expect(await result(application, program)).toBe('hello\nhello');
+});
+
+test('with both packages in one program one handler has each signal, and closes what both opened', async () => {
+  const program = `
+    import { createServer } from 'node:http';
+    import * as client from 'rollcall-client';
+    import * as whole from 'rollcall';
+    for (const { connect } of [client, whole]) await connect().register('twice', createServer().listen(0));
+    console.log(process.listenerCount('SIGTERM'), process.listenerCount('SIGINT'));`;
+  const serving = start(both, program);
+  await vi.waitFor(() => expect(serving.output()).toBe('1 1\n'), PATIENCE);
+  serving.end('SIGTERM');
+  expect(await serving.ended).toEqual([0, null]);
+});
+
+test('each package knows the errors of the other', async () => {
+  const program = `
+    import * as client from 'rollcall-client';
+    import * as whole from 'rollcall';
+    for (const [one, other] of [[client, whole], [whole, client]]) {
+      const roll = one.connect();
+      await roll.set('/nothing', 'x').catch((error) => console.log(other.isRollcallError(error, 'NO_NODE')));
+      await roll.close();
+    }`;
+  expect(await result(both, program)).toBe('true\ntrue');
+});
+
+test('no link in a document of either package leads nowhere', async () => {
+  const dead = ['rollcall', 'rollcall-client'].flatMap((name) => {
+    const place = join(both, 'node_modules', name);
+    return ['README.md', 'docs/sdk.md', 'docs/balancing.md', 'docs/integrations.md']
+      .map((document) => join(place, document))
+      .filter((document) => existsSync(document))
+      .flatMap((document) =>
+        linksOf(readFileSync(document, 'utf8'))
+          .filter((link) => !existsSync(join(dirname(document), link)))
+          .map((link) => `${name}: ${link}`),
+      );
+  });
+  expect(dead).toEqual([]);
+});
+
+/** To files. */
+const linksOf = (text: string): readonly string[] =>
+  [...text.matchAll(/\]\(([^)\s]+)\)|\bsrc(?:set)?="([^"]+)"/g)]
+    .map(([, link, source]) => (link ?? source)!.replace(/#.*/, ''))
+    .filter((link) => link !== '' && !/^https?:/.test(link));

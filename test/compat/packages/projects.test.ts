@@ -1,0 +1,185 @@
+/**
+ * Goal: what docs/packages.md says is so. The packed package is installed from the registry as any other, and its
+ * programs are built and run in the projects that people have. Bundles run in a folder where nothing is beside them.
+ */
+import { execFile } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
+import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { install } from '../../support/install.js';
+import { blocksOf, commandOf, programOf } from '../../support/languages.js';
+import { needs } from '../../support/needs.js';
+import { pack } from '../../support/packed.js';
+
+const run = promisify(execFile);
+const BLOCKS = blocksOf('docs/packages.md');
+/** It comes with the test runner. */
+const VITE = fileURLToPath(new URL('../../../node_modules/vite/bin/vite.js', import.meta.url));
+const PACKAGES = [
+  ...[
+    'esbuild@0.28.2',
+    'ts-node@10.9.2',
+    'typescript@5.9.3',
+    '@types/node@20.19.24',
+    'jest@30.5.2',
+  ],
+  ...['@nestjs/core@11.2.14', '@nestjs/common@11.2.14', '@nestjs/platform-express@11.2.14'],
+  ...['reflect-metadata@0.2.2', 'rxjs@7.8.2'],
+];
+const INSTALL_MS = 600_000;
+const WITHIN_MS = 120_000;
+
+let project: string;
+let elsewhere: string;
+let cluster: TestCluster;
+let missing: string | undefined;
+
+beforeAll(async () => {
+  project = mkdtempSync(join(tmpdir(), 'rollcall-projects-'));
+  elsewhere = mkdtempSync(join(tmpdir(), 'rollcall-bundles-'));
+  writeFileSync(join(project, 'package.json'), '{ "name": "user", "private": true }');
+  const { filename } = await pack(project);
+  missing = await install(project, [join(project, filename), ...PACKAGES]);
+  cluster = await startTestCluster({ members: 1 });
+  for (const file of ['app.ts', 'nest.ts', 'roll.test.js'])
+    writeFileSync(join(project, file), programOf(BLOCKS, file));
+  writeFileSync(join(project, 'grpc.ts'), GRPC);
+}, INSTALL_MS);
+
+afterAll(async () => {
+  await cluster?.close();
+  for (const folder of [project, elsewhere]) rmSync(folder, { recursive: true, force: true });
+}, WITHIN_MS);
+
+const GRPC = `
+import * as grpc from '@grpc/grpc-js';
+import { connect } from 'rollcall';
+import { installResolver } from 'rollcall/grpc';
+import { serve } from 'rollcall/servers';
+
+const same = (bytes: Buffer): Buffer => bytes;
+const codecs = { requestSerialize: same, requestDeserialize: same, responseSerialize: same, responseDeserialize: same };
+const say = { path: '/test.Greeter/Say', requestStream: false, responseStream: false, ...codecs };
+
+async function main(): Promise<void> {
+  const roll = connect();
+  const server = new grpc.Server();
+  const answer = (_: unknown, done: grpc.sendUnaryData<Buffer>) => done(null, Buffer.from('hello by gRPC'));
+  server.addService({ say }, { say: answer });
+  const served = await serve(roll, 'greeter', server);
+  await served.registered;
+  installResolver(roll, { health: true });
+  const client = new grpc.Client('rollcall:///greeter', grpc.credentials.createInsecure());
+  const said = await new Promise((resolve, reject) => {
+    const done = (error: unknown, value?: Buffer) => (error ? reject(error) : resolve(value));
+    client.makeUnaryRequest(say.path, same, same, Buffer.from('?'), done);
+  });
+  console.log(String(said));
+  client.close();
+  await served.stop();
+  await roll.close();
+}
+
+void main();
+`;
+
+const PLAIN = `
+const { createServer } = require('node:http');
+const { connect } = require('rollcall');
+
+async function main() {
+  const roll = connect();
+  const server = createServer((_, response) => response.end('hello'));
+  const me = await roll.register('plain', server.listen(0));
+  const plain = await roll.discover('plain').ready();
+  console.log(await plain.run(async ({ url }) => (await fetch(url)).text()));
+  await me.close();
+  await roll.close();
+  server.close();
+}
+
+void main();
+`;
+
+beforeEach((context) => needs(context, missing));
+vi.setConfig({ testTimeout: WITHIN_MS });
+
+/** A line of the document, with the tools of the project; answers what it printed. */
+async function shell(line: string, cwd = project): Promise<string> {
+  const env = {
+    ...process.env,
+    PATH: `${join(project, 'node_modules/.bin')}:${process.env.PATH}`,
+    ROLLCALL_ENDPOINTS: cluster.endpoints.join(),
+    NODE_ENV: undefined,
+  };
+  const { stdout, stderr } = await run('bash', ['-c', line], { cwd, env, timeout: WITHIN_MS });
+  return `${stdout}${stderr}`.trim();
+}
+
+function configure(given: object, files = ['app.ts', 'grpc.ts']): void {
+  const compilerOptions = { types: ['node'], ...given };
+  writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, files }));
+}
+
+const BUNDLES = [
+  ['CommonJS', 'app.cjs'],
+  ['ES modules', 'app.mjs'],
+] as const;
+
+test.each(BUNDLES)('esbuild to %s: the bundle needs no file beside it', async (_, file) => {
+  const build = commandOf(BLOCKS, `--outfile=${file}`);
+  for (const [source, said] of [
+    ['app', 'hello'],
+    ['grpc', 'hello by gRPC'],
+  ] as const) {
+    const output = join(elsewhere, file.replace('app', source));
+    await shell(build.replace('app.ts', `${source}.ts`).replace(`=${file}`, `=${output}`));
+    expect(await shell(`node ${output}`, elsewhere)).toBe(said);
+  }
+});
+
+test.each([
+  ['commonjs', 'node10'],
+  ['node16', 'node16'],
+])('TypeScript 5 finds the types with module %s, resolution %s', async (module, resolution) => {
+  configure({ module, moduleResolution: resolution, target: 'es2022', strict: true });
+  expect(await shell('tsc --noEmit -p .')).toBe('');
+});
+
+test('ts-node runs it in a CommonJS project', async () => {
+  const settings = BLOCKS.find(({ language }) => language === 'json')!.text;
+  configure((JSON.parse(settings) as { compilerOptions: object }).compilerOptions);
+  expect(await shell(commandOf(BLOCKS, 'ts-node'))).toBe('hello');
+});
+
+test('Jest loads it as it is, with a cluster of its own', async () => {
+  expect(await shell('jest --rootDir . roll.test.js')).toContain('1 passed');
+});
+
+test('a NestJS application is on the roll while it serves', async () => {
+  const decorated = { experimentalDecorators: true, emitDecoratorMetadata: true };
+  configure({ module: 'commonjs', target: 'es2022', strict: true, ...decorated }, ['nest.ts']);
+  await shell('tsc -p . --outDir nest');
+  // It serves until it is told to stop, and then leaves by itself.
+  const line =
+    'node nest/nest.js > said & until grep -q . said; do sleep 0.1; done; kill $!; wait $!; cat said';
+  expect(await shell(line)).toBe('1');
+});
+
+test('Vite builds it for a server, beside its packages and with them inside', async () => {
+  const build = commandOf(BLOCKS, 'vite build').replace('vite', `node ${VITE}`);
+  await shell(build);
+  expect(await shell('node out/app.mjs || node out/app.js')).toBe('hello');
+  writeFileSync(join(project, 'vite.config.mjs'), 'export default { ssr: { noExternal: true } };');
+  await shell(build.replace('--outDir out', `--outDir ${elsewhere}/vite`));
+  expect(await shell('node vite/app.mjs', elsewhere)).toBe('hello');
+});
+
+test('a plain require is enough to register and to call', async () => {
+  writeFileSync(join(project, 'plain.js'), PLAIN);
+  expect(await shell('node plain.js')).toBe('hello');
+});

@@ -1,0 +1,23 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { noImage } from '../../../scripts/release/image.mjs';
+import { mentioning } from '../../support/errors.js';
+
+test('a release goes without the image where either program that makes it is missing', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
+  const asRoot = vi.spyOn(process as { getuid: () => number }, 'getuid').mockReturnValue(0);
+  vi.stubEnv('PATH', folder);
+  onTestFinished(() => {
+    vi.unstubAllEnvs();
+    asRoot.mockRestore();
+    rmSync(folder, { recursive: true });
+  });
+  const missing = mentioning('debootstrap', 'micromamba');
+  expect(noImage()).toEqual(missing);
+  writeFileSync(join(folder, 'debootstrap'), '', { mode: 0o755 });
+  expect(noImage()).toEqual(missing);
+  writeFileSync(join(folder, 'micromamba'), '', { mode: 0o755 });
+  expect(noImage()).toBeUndefined();
+});

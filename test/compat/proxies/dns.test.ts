@@ -1,0 +1,74 @@
+/**
+ * Goal: proxies that know nothing but DNS lose no request while servers join, drain, leave and die, and members with them.
+ * Method: HAProxy and Caddy by SRV records and nginx by addresses, as docs/dns.md sets them up, under 20 requests a second each.
+ */
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { fileURLToPath } from 'node:url';
+import { expect, onTestFinished, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import { TestCluster } from '../../support/cluster.js';
+import { proxiesMissing, startCaddy, startHaproxy, startNginx } from '../../support/dns-proxies.js';
+import { figure, until } from '../../support/drill.js';
+import { needs } from '../../support/needs.js';
+import { freePorts } from '../../support/ports.js';
+import { Traffic } from '../../support/traffic.js';
+
+const PROGRAM = fileURLToPath(new URL('../../support/programs/dns-served.mjs', import.meta.url));
+/** A TTL, and what HAProxy takes to ask again and to believe it. */
+const HEARD_MS = 4_000;
+
+const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
+
+test('proxies that follow DNS lose no request while servers and members come and go', async (context) => {
+  needs(context, proxiesMissing());
+  const cluster = await TestCluster.start({ dns: true });
+  const [serverPort, ...ports] = (await freePorts(4)) as [number, number, number, number];
+  const dnsPorts = cluster.members.map(({ dnsPort }) => dnsPort);
+  const plan = { folder: cluster.folder, dnsPorts, serverPort };
+  const roll = connect(cluster.endpoints);
+  onTestFinished(() => roll.close());
+  const start = async (i: number): Promise<ChildProcess> => {
+    const args = [PROGRAM, cluster.endpoints.join(), `127.0.1.${i}`, String(serverPort)];
+    const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
+    onTestFinished(() => void child.kill('SIGKILL'));
+    await once(child.stdout, 'data');
+    return child;
+  };
+  const servers = [await start(1), await start(2), await start(3)];
+  const proxies = [startHaproxy, startNginx, startCaddy].map((begin, i) =>
+    begin({ ...plan, port: ports[i]! }),
+  );
+  for (const { port, name } of proxies)
+    await until(
+      () =>
+        fetch(`http://127.0.0.1:${port}/`).then(
+          ({ ok }) => ok,
+          () => false,
+        ),
+      `${name} answers`,
+    );
+  let phase = 'at rest';
+  const traffic = proxies.map((proxy) => new Traffic(proxy, () => phase));
+  const during = async (name: string, act: () => unknown): Promise<void> => {
+    phase = name;
+    await act();
+    await pause(HEARD_MS);
+  };
+  await during('join', async () => servers.push(await start(4)));
+  await during('SIGTERM', () => servers[0]!.kill('SIGTERM'));
+  const { instances } = await roll.instances('web');
+  const drained = instances.find(({ address }) => address === '127.0.1.2')!;
+  await during('drain', () => roll.admin.drain('web', drained.id));
+  await during('death', () => servers[2]!.kill('SIGKILL'));
+  await during('a member dies', () => cluster.kill('r3'));
+  await during('one member is left', () => cluster.kill('r2'));
+  await Promise.all(traffic.map((one) => one.end()));
+  for (const [i, { answers, failures }] of traffic.entries()) {
+    figure(`${proxies[i]!.name}: answered`, [...answers].map((one) => one.join(' ')).join(', '));
+    expect(failures).toEqual([]);
+    expect(answers.get('127.0.1.4')).toBeGreaterThan(100);
+  }
+  const dig = ['+short', '@127.0.0.1', '-p', String(dnsPorts[0]), 'web.rollcall.internal'];
+  expect(execFileSync('dig', dig, { encoding: 'utf8' })).toBe('127.0.1.4\n');
+}, 120_000);

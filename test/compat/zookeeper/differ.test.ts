@@ -1,0 +1,77 @@
+/**
+ * Drawn sequences of requests, played at a real ZooKeeper and at Rollcall's door to its clients, must be answered
+ * alike. `node test/tools/zookeeper-diff.mjs` plays many more.
+ */
+import { readFileSync } from 'node:fs';
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { figure, progress, seed } from '../../support/drill.js';
+import { needs } from '../../support/needs.js';
+import { missingForJava } from '../../support/zookeeper/java.js';
+import { CLIENTS } from '../../support/doors/zookeeper/jute/said.js';
+import { ALLOWED } from './differ/allowed.js';
+import { AVOIDED } from './differ/avoided.js';
+import { Differ, explain } from './differ/differ.js';
+import { NULLS } from './differ/nulls.js';
+import { stepsSaid } from './differ/recorded.js';
+import { startSystems } from './differ/systems.js';
+
+const REQUESTS = Number(process.env.ROLLCALL_DIFFER_REQUESTS ?? 4_000);
+/** A burst of the machine's other work may stop everything for a while. */
+const MS_PER_REQUEST = 50;
+
+const missing = missingForJava();
+const ends: (() => Promise<void>)[] = [];
+let differ: Differ;
+
+beforeAll(async () => {
+  if (missing === undefined) differ = new Differ(await startSystems((end) => void ends.push(end)));
+}, 120_000);
+
+afterAll(async () => {
+  await Promise.all(ends.map((end) => end()));
+});
+
+describe('a real ZooKeeper and Rollcall', () => {
+  beforeEach((context) => needs(context, missing));
+
+  test(
+    'drawn requests of several clients are answered as ZooKeeper answers them',
+    async () => {
+      const before = differ.requests;
+      for (let number = 0; differ.requests - before < REQUESTS; number++) {
+        const finding = await differ.draw(seed, number);
+        if (finding !== undefined) expect.fail(`sequence ${number}\n${explain(finding)}`);
+        progress(`sequence ${number}, ${differ.requests} requests, the same`);
+      }
+      figure('requests', differ.requests);
+      figure('interruptions by the machine', differ.interruptions);
+      for (const [name, count] of [...differ.heard].sort()) figure(name, count);
+    },
+    120_000 + REQUESTS * MS_PER_REQUEST,
+  );
+
+  test.each(CLIENTS)('what a real %s client has asked is answered alike', async (client) => {
+    const finding = await differ.try(stepsSaid(client));
+    expect(finding && explain(finding)).toBeUndefined();
+  });
+
+  test.each(NULLS)(
+    'null in $where is answered alike',
+    async ({ steps }) => {
+      const finding = await differ.try(steps);
+      expect(finding && explain(finding)).toBeUndefined();
+    },
+    120_000,
+  );
+
+  test.each(AVOIDED)('$name are still another matter here', async ({ steps }) => {
+    expect(await differ.compare(steps)).toBeDefined();
+  });
+});
+
+test('every difference that is allowed has its reason in the documentation', () => {
+  const text = readFileSync('docs/zookeeper.md', 'utf8');
+  const rows = [...text.matchAll(/^\| `([^`]+)` \|/gm)].map(([, name]) => name);
+  const names = [...ALLOWED, ...AVOIDED].map(({ name }) => name);
+  expect(rows.sort()).toEqual(names.sort());
+});

@@ -1,0 +1,85 @@
+/** Goal: `rollcall bench` puts a real load on a real cluster, says what came of it, and leaves nothing behind. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { type Client, connect } from '../../../src/client/index.js';
+import { TestCluster } from '../../support/cluster.js';
+import { until } from '../../support/drill.js';
+import { stable } from '../../support/process-output.js';
+import { Processes } from '../../support/processes.js';
+
+const processes = new Processes();
+const folder = mkdtempSync(join(tmpdir(), 'rollcall-bench-'));
+const scenario = join(folder, 'small.yaml');
+let closeCluster: () => Promise<void>;
+let client: Client;
+
+beforeAll(async () => {
+  const cluster = await TestCluster.start({ onEnd: (close) => (closeCluster = close) });
+  processes.endpoints = cluster.endpoints;
+  client = connect(cluster.endpoints);
+  const mix = '{ get: 5, set: 5, list: 5, subscribe: 2, boot: 1, deploy: 1, crash: 1 }';
+  writeFileSync(scenario, `services: 2\ninstances: 2\nmix: ${mix}\n`);
+}, 40_000);
+
+afterAll(async () => {
+  await processes.stopAll();
+  await client.close();
+  await closeCluster();
+  rmSync(folder, { recursive: true });
+});
+
+async function expectNothingLeft(): Promise<void> {
+  const { nodes } = await client.list('/');
+  expect(nodes.filter(({ path }) => path.startsWith('/bench-'))).toEqual([]);
+  expect(await client.services()).toEqual([]);
+}
+
+test('performance: every operation is done, timed and counted', async () => {
+  const flags = ['--rate', '40', '--for', '2s', '-o', 'json'];
+  const { code, out, err } = await processes.run('bench', 'performance', scenario, ...flags);
+  // Of the columns of the last report, the third lists the failures.
+  expect(err.trimEnd().split('\n').at(-1)!.split('  ')[2]).toMatchInlineSnapshot(`"none failed"`);
+  expect(code).toBe(0);
+  const { operations, failures, rate } = JSON.parse(out);
+  expect({ failures, rate }).toEqual({ failures: {}, rate: 40 });
+  const names = ['get', 'set', 'list', 'subscribe', 'boot', 'deploy', 'crash', 'all'];
+  expect(operations.map((row: { operation: string }) => row.operation).sort()).toEqual(
+    names.sort(),
+  );
+  for (const { p50Ms, maxMs } of operations) expect(maxMs).toBeGreaterThanOrEqual(p50Ms);
+  await expectNothingLeft();
+}, 40_000);
+
+test('stress: says how it goes, and ends at Ctrl-C without leaving anything', async () => {
+  const bench = processes.start('bench', 'stress', scenario, '--rate', '20', '--every', '1s');
+  await until(() => bench.err.includes('none failed'), 'the first line');
+  bench.kill('SIGINT');
+  const { code, err } = await bench.ended;
+  expect(code).toBe(130);
+  expect(err).not.toContain('Warning');
+  await expectNothingLeft();
+}, 40_000);
+
+test('load: finds where the cluster no longer follows, and says what gave in', async () => {
+  const heavy = join(folder, 'heavy.yaml');
+  writeFileSync(heavy, 'services: 1\ninstances: 1\nbytes: 1000000\nmix: { set: 1 }\n');
+  const { code, out } = await processes.run('bench', 'load', heavy, '--rate', '5', '--every', '1s');
+  expect(code).toBe(0);
+  const summary = out.trimEnd().split('\n').slice(-2);
+  expect(stable(summary[0], { rate: /\d+/g })).toMatchInlineSnapshot(
+    `"highest  <rate> requests a second"`,
+  );
+  // What limits the rate depends on the machine.
+  expect(/^(\S+) +\S/.exec(summary[1]!)?.[1]).toMatchInlineSnapshot(`"limit"`);
+}, 120_000);
+
+test('a scenario that cannot be read is a mistake of the command line', async () => {
+  const { code, err } = await processes.run('bench', 'load', join(folder, 'none.yaml'));
+  expect(code).toBe(2);
+  expect(stable(err)).toMatchInlineSnapshot(`
+    "error: <tmp>/none.yaml: ENOENT: no such file or directory, open '<tmp>/none.yaml'
+      remedy: name a YAML file that this user can read"
+  `);
+});

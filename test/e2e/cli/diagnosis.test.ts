@@ -1,0 +1,158 @@
+/**
+ * Goal: who is woken at night finds out by the command line alone what changed, who is affected and what takes long, on
+ * a real cluster that has lost a crowd of instances, and after its members were started again.
+ */
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import { MAIN, TestCluster } from '../../support/cluster.js';
+import { until } from '../../support/drill.js';
+import { needs } from '../../support/needs.js';
+import { MEMBER_NAME, stable } from '../../support/process-output.js';
+import { Processes } from '../../support/processes.js';
+
+const INSTANCES = 60;
+const SECRET = 'what-a-node-holds';
+const TIMEOUT_MS = 60_000;
+
+const processes = new Processes();
+let cluster: TestCluster;
+let closeCluster: () => Promise<void>;
+
+interface EventRow {
+  readonly time: string;
+  readonly type: string;
+  readonly text: string;
+  readonly count?: number;
+}
+
+beforeAll(async () => {
+  cluster = await TestCluster.start({ onEnd: (close) => (closeCluster = close) });
+  processes.endpoints = cluster.endpoints;
+}, TIMEOUT_MS);
+
+afterAll(async () => {
+  await processes.stopAll();
+  await closeCluster();
+});
+
+async function eventsOf(type: string): Promise<EventRow[]> {
+  const { out, code } = await processes.run('events', '-o', 'json');
+  expect(code).toBe(0);
+  return (JSON.parse(out) as EventRow[]).filter((event) => event.type === type);
+}
+
+test(
+  'a zone that vanishes is one row that names it, also after all members were started again',
+  async () => {
+    const client = connect(cluster.endpoints);
+    const ids = Array.from({ length: INSTANCES }, (_, i) => i);
+    await Promise.all(
+      ids.map((i) => {
+        const target = { port: 1_000 + i, address: `10.0.0.${i % 4}`, zone: 'b' };
+        return client.register(i < 40 ? 'web' : 'api', target, { id: `i${i}` });
+      }),
+    );
+    expect((await eventsOf('joined')).map(({ count }) => count)).toEqual([INSTANCES]);
+    await client.close();
+    const [left, ...more] = await until(async () => {
+      const found = await eventsOf('left');
+      return found[0]?.count === INSTANCES && found;
+    }, 'all leave');
+    expect(more).toEqual([]);
+    expect(
+      stable(left!.text, { member: MEMBER_NAME }).replace(/^(\d+ \w+).*?:/, '$1:'),
+    ).toMatchInlineSnapshot(
+      `"60 instances: all of zone b; attached through <member>; closed; web 40, api 20"`,
+    );
+
+    await cluster.killAll();
+    await cluster.startAll();
+    const recalled = await eventsOf('left');
+    expect(recalled.map(({ count }) => count)).toEqual([INSTANCES]);
+    expect(await eventsOf('start')).toHaveLength(3);
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  'a member that is killed is in the others’ warnings, and callers and slow requests are listed',
+  async () => {
+    await using client = connect(cluster.endpoints);
+    await client.discover('web').ready({ min: 0 });
+    const { out } = await processes.run('services', 'callers', 'web', '-o', 'json');
+    expect(JSON.parse(out)).toMatchObject([{ state: 'current', services: ['web'] }]);
+    await client.create('/large', 'x'.repeat(10_000));
+    const slow = await processes.run('events', 'slow', '-o', 'json');
+    expect(JSON.parse(slow.out)).toMatchObject({ byBytes: [{ path: '/large', bytes: 10_000 }] });
+    await cluster.kill('r3');
+    await until(async () => {
+      const warnings = await eventsOf('warning');
+      return warnings.some(({ text }) =>
+        /^r[12](, r2)?: a member does not answer any more \(peer r3\)/.test(text),
+      );
+    }, 'a warning of the others');
+    cluster.start('r3');
+    await cluster.untilReady('r3');
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  'a bundle holds what was found and nothing of what nodes hold, and replaces no file',
+  async () => {
+    await using client = connect(cluster.endpoints);
+    await client.create('/secret', SECRET);
+    const folder = mkdtempSync(join(tmpdir(), 'rollcall-bundle-'));
+    const file = join(folder, 'trouble.json');
+    try {
+      expect((await processes.run('doctor', '--bundle', file)).err).toContain(file);
+      const text = readFileSync(file, 'utf8');
+      expect(text).not.toContain(SECRET);
+      expect(text).not.toContain(Buffer.from(SECRET).toString('base64'));
+      const bundle = JSON.parse(text) as { members: { metrics: string[] }[] };
+      for (const { metrics } of bundle.members)
+        expect(metrics).toContainEqual(expect.stringContaining('rollcall_raft_term '));
+      const again = await processes.run('doctor', '--bundle', file);
+      expect(again.err).toContain('EEXIST');
+      expect(again.code).toBe(1);
+    } finally {
+      rmSync(folder, { recursive: true });
+    }
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  'status --watch prints one picture where no terminal is, and ends with q where one is',
+  async (context) => {
+    const { out, code } = await processes.run('status', '--watch', '500ms');
+    expect(code).toBe(0);
+    const old = await processes.run('top', '--interval', '500ms');
+    const headline = (text: string) => stable(text.split('\n')[0], { n: /\d+/g });
+    expect(headline(out)).toMatchInlineSnapshot(
+      `"r<n> leads, term <n>; survives the loss of one   <n>:<n>:<n>"`,
+    );
+    expect(headline(old.out)).toBe(headline(out));
+    expect(
+      stable(/^callers .*/m.exec(out)?.[0], { n: /(?<=^callers +)\d+/g }),
+    ).toMatchInlineSnapshot(`"callers  <n> current, 0 behind, 0 stale"`);
+    const isThere = spawnSync('script', ['--version']).status === 0;
+    needs(context, isThere ? undefined : 'no terminal to try: apt install bsdutils');
+    const command = `${process.execPath} ${MAIN} --endpoints ${cluster.endpoints} status --watch`;
+    const terminal = spawn('script', ['-qec', command, '/dev/null']);
+    let shown = '';
+    terminal.stdout.on('data', (text) => {
+      const isFirst = !shown.includes('callers');
+      shown += text;
+      if (isFirst && shown.includes('callers')) terminal.stdin.write('q');
+    });
+    expect(await once(terminal, 'close')).toEqual([0, null]);
+    expect(shown.trimEnd().endsWith('\x1b[?1049l')).toBe(true);
+  },
+  TIMEOUT_MS,
+);

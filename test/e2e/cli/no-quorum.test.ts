@@ -1,0 +1,79 @@
+/**
+ * Goal: a command that gets no answer says so, and nothing about the world: a lock that nobody holds is not held, and a
+ * service of which nothing is known is not missing. Method: one of two members is killed.
+ */
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { TestCluster } from '../../support/cluster.js';
+import { until } from '../../support/drill.js';
+import { stable } from '../../support/process-output.js';
+import { Processes } from '../../support/processes.js';
+
+const NO_QUORUM = 3;
+const processes = new Processes();
+let closeCluster: () => Promise<void>;
+
+beforeAll(async () => {
+  const cluster = await TestCluster.start({ members: 2, onEnd: (close) => (closeCluster = close) });
+  processes.endpoints = cluster.endpoints;
+  await cluster.kill('r2');
+  // For a moment r1 still believes in its majority.
+  const ready = `http://${cluster.member('r1').httpAddress}/readyz`;
+  await until(async () => !(await fetch(ready)).ok, 'r1 knows that it has no quorum');
+}, 40_000);
+
+afterAll(async () => {
+  await processes.stopAll();
+  await closeCluster();
+});
+
+// Five at a time: each waits for most of its time.
+it.concurrent.for([
+  ['lock', '-n', 'nightly', '--', 'echo', 'never'],
+  ['lock', 'nightly', '--timeout', '1s', '--', 'echo', 'never'],
+  ['wait', 'web', '--timeout', '1s'],
+  ['wait', 'web', '--timeout', '1s', '--until', 'gone'],
+  ['url', 'web'],
+  ['call', 'web', '/'],
+  ['sessions'],
+  ['why', 'web'],
+  ['why', 'web/a'],
+  ['undrain', 'web/a'],
+  ['namespace', 'list'],
+  ['access', 'token', 'revoke', 'ci'],
+  ['access', 'explain', 'me', 'read', '/'],
+])('%s %s %s', { timeout: 60_000 }, async (line, { expect }) => {
+  const { code, out, err } = await processes.run(...line);
+  // The error and its remedy; progress lines before them depend on timing.
+  expect(stable(err).split('\n').slice(-2).join('\n')).toMatchSnapshot(line.join(' '));
+  expect([code, out]).toEqual([NO_QUORUM, '']);
+});
+
+it('a server that was never on the roll has not left it', async () => {
+  const { code, err } = await processes.run('register', 'web', '--port', '9', '--', 'sleep', '1');
+  expect(stable(err).split('\n').at(-1)).toMatchInlineSnapshot(
+    `"rollcall: web: was never registered, sleep ended with 0"`,
+  );
+  expect(code).toBe(0);
+}, 30_000);
+
+it('status and doctor advise nothing that would disturb the other member, should it work', async () => {
+  for (const command of ['status', 'doctor']) {
+    const { code, out, err } = await processes.run(command);
+    expect(code).toBe(NO_QUORUM);
+    expect(out + err).not.toMatch(/restart|empty/);
+  }
+  expect(stable((await processes.run('status')).err)).toMatchSnapshot('status');
+  const { out } = await processes.run('doctor', '-o', 'json');
+  const { findings } = JSON.parse(out) as { findings: { check: string; remedy: string }[] };
+  const ofCluster = findings.filter(({ check }) => ['quorum', 'members'].includes(check));
+  expect(ofCluster.map(({ remedy }) => remedy)).toMatchSnapshot('doctor');
+}, 30_000);
+
+it('a lock that is waited for without a limit is waited for, and what is missing is said', async () => {
+  const waiting = processes.start('lock', 'nightly', '--', 'echo', 'never');
+  await waiting.until(({ err }) =>
+    /waiting .* cluster, which does not answer/.test(err) ? 1 : undefined,
+  );
+  waiting.kill('SIGTERM');
+  expect(await waiting.ended).toMatchObject({ code: 143, out: '' });
+}, 40_000);

@@ -1,0 +1,381 @@
+/**
+ * Goal: what operators ask and do, with real processes: why each instance vanished, whom an act affects
+ * before and after it, and that a typo is answered with what was meant.
+ */
+import { execFileSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { constants } from 'node:fs';
+import { mkdtemp, open, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import { TestCluster } from '../../support/cluster.js';
+import { until } from '../../support/drill.js';
+import { mentioning } from '../../support/errors.js';
+import { freePorts } from '../../support/ports.js';
+import { DURATION, MEMBER_NAME, numbersIn, OPERATOR, stable } from '../../support/process-output.js';
+import { type Ended, type Process, Processes } from '../../support/processes.js';
+
+const processes = new Processes();
+const registrars = new Map<string, Process>();
+let closeCluster: () => Promise<void>;
+let ports: number[];
+
+const IDS = ['closed', 'killed', 'hung', 'removed', 'taken-off', 'revoked', 'replaced', 'here'];
+
+/** Short where a test waits for its end. */
+const LIVENESS: Readonly<Record<string, readonly string[]>> = {
+  killed: ['--grace', '300ms'],
+  hung: ['--session-timeout', '4s'],
+};
+
+beforeAll(async () => {
+  const cluster = await TestCluster.start({ onEnd: (close) => (closeCluster = close) });
+  processes.endpoints = cluster.endpoints;
+  ports = await freePorts(IDS.length + 1);
+  // One after the other: processes that start together starve each other.
+  for (const [i, id] of IDS.entries()) {
+    const registrar = register(id, ports[i]!, ...(LIVENESS[id] ?? []));
+    registrars.set(id, registrar);
+    await registrar.until(({ lines }) => lines.find((line) => line.startsWith('registered')));
+  }
+}, 60_000);
+
+afterAll(async () => {
+  await processes.stopAll();
+  await closeCluster();
+});
+
+function register(id: string, port: number, ...more: string[]): Process {
+  const place = ['--id', id, '--port', String(port), '--address', '127.0.0.1'];
+  return processes.start('register', 'web', ...place, ...more);
+}
+
+const run = (...args: string[]): Promise<Ended> => processes.run(...args);
+
+async function lines(...args: string[]): Promise<string[]> {
+  const { code, out, err } = await run(...args);
+  expect(err).toBe('');
+  expect(code).toBe(0);
+  return out.split('\n').slice(0, -1);
+}
+
+interface WhyRow {
+  readonly onRoll: boolean;
+  readonly explanation: string[];
+  readonly departures: { readonly reason: string }[];
+}
+
+/** The result of `why` once `isReady` accepts it. */
+function whyOnce(id: string, isReady: (row: WhyRow) => boolean): Promise<WhyRow> {
+  return until(async () => {
+    const row = JSON.parse((await lines('why', `web/${id}`, '-o', 'json')).join('\n')) as WhyRow;
+    return isReady(row) && row;
+  }, `the state of ${id}`);
+}
+
+/** What `why` says once the instance is gone. */
+async function whyGone(id: string): Promise<string[]> {
+  await whyOnce(id, ({ onRoll }) => !onRoll);
+  return lines('why', `web/${id}`);
+}
+
+/** Replaces what varies in an explanation: ages, members, and the user and host of the operator. */
+const explained = (line = ''): string =>
+  stable(line, { operator: OPERATOR, member: MEMBER_NAME, duration: DURATION });
+
+async function sessionOf(id: string): Promise<string> {
+  const { out } = await run('why', `web/${id}`);
+  return /session (0x[0-9a-f]+)/.exec(out)![1]!;
+}
+
+it('saves a backup to standard output by whatever name, and says so beside it', async () => {
+  for (const name of ['-', '/dev/stdout']) {
+    const { code, out, err } = await run('backup', 'save', name);
+    expect(code).toBe(0);
+    expect(stable(err, { n: /\d+(\.\d+)?( \w*B\b)?/g })).toMatchSnapshot(name);
+    expect(out).not.toContain(err.trim());
+  }
+});
+
+it('ends when it is asked once, though nobody reads the pipe that a backup goes into', async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'rollcall-pipe-'));
+  const pipe = join(folder, 'pipe');
+  execFileSync('mkfifo', [pipe]);
+  await using client = connect(processes.endpoints);
+  // More than a pipe holds.
+  await client.create('/large', randomBytes(500_000));
+  const reader = await open(pipe, constants.O_RDWR);
+  const saving = processes.start('backup', 'save', pipe);
+  await reader.read(Buffer.alloc(1), 0, 1);
+  saving.kill('SIGTERM');
+  expect((await saving.ended).code).toBe(143);
+  await reader.close();
+  await client.delete('/large');
+  await rm(folder, { recursive: true });
+});
+
+describe('why', () => {
+  it('tells a regular end', async () => {
+    registrars.get('closed')!.kill('SIGINT');
+    const said = await whyGone('closed');
+    expect(said[2]).toContain(`127.0.0.1:${ports[0]}`);
+    expect(explained(said.join('\n'))).toMatchInlineSnapshot(`
+      "web/closed is not registered.
+      It left <duration> ago (<time>), revision <revision>: it deregistered itself or closed its session: its process was stopped, or the command that \`rollcall register\` ran has ended (session <session>, last attached through <member>).
+      It was at 127.0.0.1:<port>, and had joined at revision <revision>.
+      Advice: if that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` says how its command ended."
+    `);
+  }, 30_000);
+
+  it('tells a killed process by its connection and its grace', async () => {
+    registrars.get('killed')!.kill('SIGKILL');
+    const [, left] = await whyGone('killed');
+    expect(left).toContain('300ms');
+    expect(explained(left)).toMatchInlineSnapshot(
+      `"It left <duration> ago (<time>), revision <revision>: its connection closed and did not come back within its grace of <duration> (session <session>, last attached through <member>)."`,
+    );
+  }, 30_000);
+
+  it('tells a hung process by the time without a sign of life', async () => {
+    registrars.get('hung')!.kill('SIGSTOP');
+    const [, left] = await whyGone('hung');
+    registrars.get('hung')!.kill('SIGKILL');
+    expect(left).toMatch(/\b4s\b/);
+    expect(explained(left)).toMatchInlineSnapshot(
+      `"It left <duration> ago (<time>), revision <revision>: its session <session> expired: no sign of life for <duration>, last attached through <member>."`,
+    );
+  }, 30_000);
+
+  it('tells a client that deregistered it', async () => {
+    await using client = connect(processes.endpoints);
+    await client.deregister('web', 'removed');
+    const [, left] = await whyGone('removed');
+    expect(explained(left)).toMatchInlineSnapshot(
+      `"It left <duration> ago (<time>), revision <revision>: a client deregistered it."`,
+    );
+  }, 30_000);
+
+  it('tells the operator who took it off, why, and that the id is kept off', async () => {
+    const act = ['deregister', 'web/taken-off', '--for', '1h', '--reason', 'bad build'];
+    const [would] = await lines(...act, '--dry-run');
+    expect(would).toMatch(/\b1h\b/);
+    expect(explained(would)).toMatchInlineSnapshot(
+      `"web/taken-off would be deregistered; its id is refused until <time> (<duration>)"`,
+    );
+    await lines(...act);
+    const [, word, left] = await whyGone('taken-off');
+    expect(explained(word)).toMatchInlineSnapshot(
+      `"An operator keeps it from registering, until <time> (<duration>) (<operator>, "bad build", revision <revision>); undo it with \`rollcall undrain web/taken-off\`."`,
+    );
+    expect(explained(left)).toMatchInlineSnapshot(
+      `"It left <duration> ago (<time>), revision <revision>: <operator> deregistered it: "bad build"."`,
+    );
+    const { code } = await register('taken-off', ports[4]!).ended;
+    expect(code).not.toBe(0);
+    const [lifted] = await lines('undrain', 'web/taken-off');
+    expect(explained(lifted)).toMatchInlineSnapshot(
+      `"web/taken-off may register again; its id was refused by <operator>: "bad build", revision <revision>"`,
+    );
+  }, 30_000);
+
+  it('tells the operator who ended its session', async () => {
+    const session = await sessionOf('revoked');
+    const act = ['sessions', 'revoke', session, '--reason', 'runaway'];
+    const [would, whom] = await lines(...act, '--dry-run');
+    expect(stable(would, { label: /\(.*\)/g })).toMatchInlineSnapshot(
+      `"session <session> <label> would be revoked: 1 node goes, 1 instance among them"`,
+    );
+    expect(whom).toMatch(/^web: \D*\d\D+\d\b.*UP\D+\d+/);
+    const [done] = await lines(...act);
+    expect(done).toContain(session);
+    const [, left] = await whyGone('revoked');
+    expect(left).toEqual(mentioning(session, '"runaway"'));
+    expect(stable((await run(...act)).err)).toMatchInlineSnapshot(`
+      "error: no session <session>: it has ended, or never existed
+        remedy: list them with \`rollcall sessions\`"
+    `);
+  }, 30_000);
+
+  it('tells a takeover, and that the place was kept', async () => {
+    register('replaced', ports[IDS.length]!, '--takeover');
+    const said = await until(async () => {
+      const { departures, explanation } = await whyOnce('replaced', ({ onRoll }) => onRoll);
+      // On a busy machine the first one may have registered anew itself, which replaces it too.
+      const isTakenOver = explanation[0]!.includes(`127.0.0.1:${ports[IDS.length]}`);
+      return isTakenOver && departures.at(-1)?.reason === 'replaced' && explanation;
+    }, 'the takeover');
+    expect(explained(said.slice(0, 3).join('\n'))).toMatchInlineSnapshot(`
+      "web/replaced is registered: UP at 127.0.0.1:<port>, for <duration> (since <time>), revision <revision>; session <session>.
+      It was replaced <duration> ago (<time>), revision <revision>: another registration (at 127.0.0.1:<port>) took its id.
+      Its place in the order was kept."
+    `);
+  }, 30_000);
+
+  it('tells who came back, and gives scripts the record', async () => {
+    registrars.set('closed', register('closed', ports[0]!));
+    const row = await whyOnce('closed', ({ onRoll }) => onRoll);
+    expect(explained(row.explanation[2])).toMatchInlineSnapshot(
+      `"It came back <duration> later, at <time>."`,
+    );
+    expect(row.onRoll).toBe(true);
+    expect(row.departures.map(({ reason }) => reason)).toEqual(['closed']);
+  }, 30_000);
+
+  it('of nobody known says who is near, and how far the record reaches', async () => {
+    const { code, err } = await run('why', 'web/kiled');
+    expect(code).toBe(1);
+    // How many departures are recorded depends on the load.
+    expect(stable(err, { duration: DURATION, n: /\b(?!50\b)\d+\b/g })).toMatchInlineSnapshot(`
+      "error: no instance web/kiled; did you mean web/killed?
+        The record of web keeps the last 50 registrations that ended; it holds <n>, the oldest of <duration> ago.
+        remedy: list them with \`rollcall instances web\`, and who left with \`rollcall why web\`"
+    `);
+    expect(stable((await run('why', 'wbe/here')).err)).toMatchInlineSnapshot(`
+      "error: no service 'wbe'; did you mean web?
+        No instance has left wbe lately.
+        remedy: list them with \`rollcall services\`; a new one is there once its first server has registered"
+    `);
+  }, 30_000);
+
+  it('of a service that nobody knows, `wait` says so once, and sends nobody to it', async () => {
+    const { code, err } = await run('wait', 'nope', '--timeout', '3s');
+    expect(code).toBe(124);
+    expect(stable(err)).toMatchInlineSnapshot(`
+      "nope: 0 of 1 UP
+      error: no service 'nope', after 3s
+        remedy: list them with \`rollcall services\`; a new one is there once its first server has registered"
+    `);
+    expect(err).not.toContain('rollcall instances nope');
+  }, 30_000);
+});
+
+describe('drain', () => {
+  it('says whom it affects, shows, survives, and is lifted', async () => {
+    const watch = processes.start('watch', 'web', '-o', 'json');
+    await watch.until(({ lines: shown }) => shown[0]);
+    const act = ['drain', 'web/here', '--reason', 'new disk', '--for', '10m'];
+    const [would, whom] = await lines(...act, '--dry-run');
+    expect(would).toMatch(/\b10m\b/);
+    expect(explained(would)).toMatchInlineSnapshot(
+      `"web/here would be drained until <time> (<duration>)"`,
+    );
+    expect(whom).toMatchInlineSnapshot(`"web: 2 of 3 remain UP; 1 subscriber"`);
+    const [done, then] = await lines(...act);
+    expect(done).toMatch(/\b10m\b/);
+    expect(explained(done)).toMatchInlineSnapshot(
+      `"web/here drained until <time> (<duration>), revision <revision>"`,
+    );
+    expect(then).toBe(whom);
+    await watch.until(({ lines: shown }) => shown.find((line) => line.includes('DRAINING')));
+    expect(explained((await lines('why', 'web/here'))[0])).toMatchInlineSnapshot(
+      `"web/here is registered: DRAINING by an operator at 127.0.0.1:<port>; its own state is UP, for <duration> (since <time>), revision <revision>; session <session>."`,
+    );
+    expect(explained((await lines('undrain', 'web/here'))[0])).toMatchInlineSnapshot(
+      `"web/here undrained; it was drained by <operator>: "new disk", revision <revision>"`,
+    );
+    const again = await run('undrain', 'web/here');
+    expect(again.code).toBe(1);
+    expect(stable(again.err)).toMatchInlineSnapshot(`
+      "error: web/here is not drained: nothing to undo
+        remedy: see \`rollcall services show web\`"
+    `);
+  }, 30_000);
+
+  it('leaves somebody UP unless it is forced', async () => {
+    const all = ['web/here', 'web/closed', 'web/replaced'];
+    const { code, err } = await run('drain', ...all, '--reason', 'x');
+    expect(code).toBe(1);
+    expect(stable(err)).toMatchInlineSnapshot(`
+      "error: this would drain all 3 instances that are UP: web: 0 of 3 remain UP; 1 subscriber
+        remedy: start other instances first, or add --force"
+    `);
+    expect(err).toContain('--force');
+    const forced = await lines('drain', ...all, '--reason', 'x', '--force');
+    expect(numbersIn(forced.at(-1)).slice(0, 2)).toEqual([0, 3]);
+    await lines('undrain', ...all);
+  }, 30_000);
+
+  it('changes nothing when one name was never heard of', async () => {
+    const { code, err } = await run('drain', 'web/here', 'web/her', '--reason', 'x');
+    expect(code).toBe(1);
+    expect(err).toMatch(/web\/her\b.*web\/here\b/);
+    const why = await whyOnce('here', () => true);
+    expect(why).toMatchObject({ instance: { state: 'UP' }, override: null });
+  }, 30_000);
+});
+
+describe('services and sessions', () => {
+  it('settings are compared and set, and their difference is shown', async () => {
+    const set = ['services', 'set', 'web', '--minimum-healthy', '50%', '--field', 'x-owner=ann'];
+    const would = await lines(...set, '--dry-run');
+    expect(would.slice(0, 2)).toMatchInlineSnapshot(`
+      [
+        "minimum healthy: none -> 50%",
+        "field x-owner: unset -> "ann"",
+      ]
+    `);
+    // The watch of an earlier test is the subscriber.
+    expect(stable((await lines(...set)).at(-1))).toMatchInlineSnapshot(
+      `"web: 1 subscriber is told; version 1, revision <revision>"`,
+    );
+    // What stands already is not written again: no version, no entry in the audit, nobody told.
+    expect(await lines(...set)).toMatchInlineSnapshot(`
+      [
+        "web: nothing to change; still version 1",
+      ]
+    `);
+    const { code, err } = await run(
+      'services',
+      'set',
+      'web',
+      '--policy',
+      'p2c',
+      '--version',
+      '999',
+    );
+    expect(code).toBe(1);
+    expect(err).toContain('BAD_VERSION');
+    await lines('services', 'set', 'web', '--unset', 'x-owner');
+    const shown = await lines('services', 'show', 'web');
+    expect(shown.find((line) => line.includes('50%'))?.replace(/ +/g, ' ')).toMatchInlineSnapshot(
+      `"minimum healthy 50%"`,
+    );
+    expect(shown.join('\n')).toMatch(/\d+ closed/);
+  }, 30_000);
+
+  it('that several operators set at the same time all stand', async () => {
+    const keys = ['a', 'b', 'c'];
+    await Promise.all(keys.map((key) => run('services', 'set', 'web', '--field', `x-${key}=1`)));
+    const { out } = await run('services', 'show', 'web', '-o', 'json');
+    const { settings } = JSON.parse(out) as { settings: { fields: Record<string, string> } };
+    expect(settings.fields).toMatchObject({ 'x-a': '1', 'x-b': '1', 'x-c': '1' });
+  }, 30_000);
+
+  it('are found by service and label, and shown with what dies with them', async () => {
+    const ids = await lines('sessions', '--service', 'web', '-o', 'name');
+    expect(ids).toHaveLength(3);
+    const decimal = String(Number(ids[0]));
+    const shown = await lines('sessions', 'show', decimal);
+    expect(shown[0]).toMatch(new RegExp(`^session +${ids[0]}$`));
+    expect(shown.at(-1)).toMatch(/^ {2}\/services\/web\//);
+    expect(await lines('sessions', '--label', 'nobody of that name', '-o', 'json')).toEqual(['[]']);
+  }, 30_000);
+
+  it('what was done stands in the audit, newest first', async () => {
+    const { out } = await run('events', 'audit', '-o', 'json');
+    const acts = (JSON.parse(out) as { action: string; why: string }[]).reverse();
+    expect(acts.map(({ action }) => action)).toEqual([
+      'deregister',
+      'undrain',
+      'revoke',
+      'drain',
+      'undrain',
+      ...['drain', 'drain', 'drain', 'undrain', 'undrain', 'undrain'],
+      ...Array.from({ length: 5 }, () => 'settings'),
+    ]);
+    expect(acts[0]!.why).toBe('bad build');
+    expect(await lines('events', 'audit', '--limit', '1')).toHaveLength(2);
+  }, 30_000);
+});

@@ -1,0 +1,100 @@
+/** Goal: `rollcall ui` as a person meets it, through a night in which servers die and then members: it always says what is wrong. */
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import type { ClusterView, NowView, ServiceView } from '../../../src/types/views.js';
+import { TestCluster } from '../../support/cluster.js';
+import { mentioning } from '../../support/errors.js';
+import { PATIENCE_MS } from '../../support/patience.js';
+import { Processes } from '../../support/processes.js';
+
+const TIMEOUT_MS = 90_000;
+
+const processes = new Processes();
+let cluster: TestCluster;
+let closeCluster: () => Promise<void>;
+
+beforeAll(async () => {
+  cluster = await TestCluster.start({ onEnd: (close) => (closeCluster = close) });
+  processes.endpoints = cluster.endpoints;
+}, TIMEOUT_MS);
+
+afterAll(async () => {
+  await processes.stopAll();
+  await closeCluster();
+});
+
+test(
+  'the page tells of each trouble, with its start and cause, whichever member is gone',
+  async () => {
+    const ui = processes.start('ui');
+    const address = await ui.until(({ lines }) => lines.find((line) => line.includes('/open/')));
+    const { origin } = new URL(address);
+    const cookie = (await fetch(address)).headers.get('set-cookie')!.split(';')[0]!;
+    const see = async <View>(name: string): Promise<View> => {
+      const answer = await fetch(`${origin}/ui/views/${name}`, { headers: { cookie } });
+      return (await answer.json()) as View;
+    };
+    const troubles = async () => (await see<NowView>('now')).problems;
+
+    const server = createServer((_, answer) => answer.end());
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    const port = String((server.address() as AddressInfo).port);
+    const register = (id: string) => processes.start('register', 'web', '--port', port, '--id', id);
+    const [, b] = [register('a'), register('b')];
+    await vi.waitFor(async () => {
+      expect((await see<NowView>('now')).counts.up).toBe(2);
+    }, PATIENCE_MS);
+    expect(await troubles()).toEqual([]);
+
+    const killedAt = Date.now();
+    b.kill('SIGKILL');
+    await vi.waitFor(async () => {
+      expect(await troubles()).toMatchObject([
+        {
+          word: 'LOST',
+          text: expect.stringMatching(/\bweb\b\D*1\D+2\b/),
+          cause: 'services/web?tab=left',
+        },
+      ]);
+    }, PATIENCE_MS);
+    const [lost] = await troubles();
+    expect(lost!.since).toBeGreaterThanOrEqual(killedAt);
+    const { gone } = await see<ServiceView>('service?name=web');
+    expect(gone).toMatchObject([{ id: 'b', reason: 'disconnected' }]);
+    await processes.run('services', 'set', 'web', '--expect', '3');
+    await vi.waitFor(async () => {
+      expect(await troubles()).toMatchObject([
+        { word: 'SHORT', text: expect.stringMatching(/\bweb\b\D*1\D+3\b/) },
+      ]);
+    }, PATIENCE_MS);
+
+    const { member } = (await see<NowView>('now')).frame;
+    cluster.signal(member, 'SIGSTOP');
+    await vi.waitFor(async () => {
+      const now = await see<NowView>('now');
+      expect(now.frame.member).not.toBe(member);
+      expect(now.problems).toMatchObject([
+        { word: 'SHORT' },
+        { word: 'RISK', text: mentioning(member) },
+      ]);
+    }, PATIENCE_MS);
+    const { members } = await see<ClusterView>('cluster');
+    expect(members.filter(({ isWell }) => !isWell).map(({ name }) => name)).toEqual([member]);
+
+    const second = (await see<NowView>('now')).frame.member;
+    await cluster.kill(second);
+    await vi.waitFor(async () => {
+      const now = await see<NowView>('now');
+      expect(now.problems[0]).toMatchObject({ word: 'NO LEADER', level: 'broken' });
+      expect(now.counts.up).toBe(1);
+    }, PATIENCE_MS);
+    cluster.signal(member, 'SIGCONT');
+    await vi.waitFor(async () => {
+      expect((await troubles()).map(({ word }) => word)).toEqual(['SHORT', 'RISK']);
+    }, PATIENCE_MS);
+    server.close();
+    server.closeAllConnections();
+  },
+  TIMEOUT_MS,
+);

@@ -1,0 +1,292 @@
+/**
+ * Goal: a program that runs behind `rollcall register` notices nothing of it: it starts whether or not there is a
+ * cluster, its signals are its own, and its end is ours. Method: real programs that tell what reaches them.
+ */
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { connect as dial } from 'node:net';
+import { networkInterfaces, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { type Client, connect } from '../../../src/client/index.js';
+import { MAIN, TestCluster } from '../../support/cluster.js';
+import { loopbackMissing } from '../../support/loopback.js';
+import { needs } from '../../support/needs.js';
+import { freePorts } from '../../support/ports.js';
+import { type Process, Processes } from '../../support/processes.js';
+
+/** Between two questions of somebody who does not follow: much longer than others need to hear of a change. */
+const POLLED_MS = 2_000;
+const PATIENCE = { timeout: 15_000, interval: 25 };
+/** What a server may make something of of its own: to reload, to open its log anew, to add a worker, to dump its threads. */
+const OWN = ['SIGHUP', 'SIGUSR1', 'SIGUSR2', 'SIGQUIT', 'SIGWINCH', 'SIGALRM', 'SIGTTIN'] as const;
+const SERVER = `
+  for (const name of ${JSON.stringify(OWN)}) process.on(name, () => console.log('got', name));
+  require('node:http').createServer((request, response) => response.end('hi'))
+    .listen(process.env.PORT, '127.0.0.1', () => console.log('listening', process.pid));`;
+
+const processes = new Processes();
+let closeCluster: () => Promise<void>;
+let client: Client;
+let httpAddress: string;
+
+beforeAll(async () => {
+  const cluster = await TestCluster.start({
+    members: 1,
+    onEnd: (close) => (closeCluster = close),
+  });
+  processes.endpoints = cluster.endpoints;
+  httpAddress = cluster.members[0]!.httpAddress;
+  client = connect(cluster.endpoints);
+}, 40_000);
+
+afterAll(async () => {
+  await processes.stopAll();
+  await client.close();
+  await closeCluster();
+});
+
+const wrap = (service: string, ...command: string[]): Process =>
+  processes.start('register', service, '--id', 'a', '--', ...command);
+
+const said = (process: Process, text: string): Promise<string> =>
+  process.until(({ lines }) => lines.find((line) => line.includes(text)));
+
+const stateOf = async (service: string): Promise<string | undefined> =>
+  (await client.instances(service)).instances[0]?.state;
+
+/** States as they change, then why it left. */
+async function tellingOf(service: string): Promise<readonly string[]> {
+  const told: string[] = [];
+  for await (const event of client.roll(service)) {
+    if (event.type === 'change') told.push(event.instance.state);
+    if (event.type !== 'leave') continue;
+    told.push(event.reason);
+    break;
+  }
+  return told;
+}
+
+/** As in /proc: T is stopped. */
+const stateOfProcess = (pid: number): string | undefined =>
+  /^State:\s+(\S)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1];
+
+const accepts = (port: number): Promise<boolean> =>
+  new Promise((resolve) => {
+    const socket = dial({ port, host: '127.0.0.1' });
+    socket.once('connect', () => resolve(true)).once('error', () => resolve(false));
+    socket.once('connect', () => socket.destroy());
+  });
+
+describe('signals', () => {
+  it('are the program’s: it reloads and goes on, UP all the while, and no debugger opens', async () => {
+    const registrar = wrap('own', 'node', '-e', SERVER);
+    await expect.poll(() => stateOf('own'), PATIENCE).toBe('UP');
+    const { instances, revision } = await client.instances('own');
+    for (const name of OWN) {
+      registrar.kill(name);
+      await said(registrar, `got ${name}`);
+    }
+    expect((await client.instances('own')).instances).toEqual(instances);
+    expect(revision).toBeGreaterThan(0);
+    expect(registrar.err).not.toContain('ebugger');
+    registrar.kill('SIGTERM');
+    expect((await registrar.ended).code).toBe(143);
+  }, 40_000);
+
+  it.each(['SIGINT', 'SIGQUIT', 'SIGHUP', 'SIGUSR2'] as const)(
+    'that end it let it drain first: %s',
+    async (name) => {
+      const service = name.toLowerCase();
+      const script = "require('node:http').createServer().listen(process.env.PORT, '127.0.0.1')";
+      const registrar = wrap(service, 'node', '-e', script);
+      const told = tellingOf(service);
+      await expect.poll(() => stateOf(service), PATIENCE).toBe('UP');
+      registrar.kill(name);
+      await registrar.ended;
+      expect((await told).slice(-2)).toEqual(['DRAINING', 'closed']);
+    },
+    30_000,
+  );
+
+  it('that end it wait for callers that ask again and again', async () => {
+    const script = "require('node:http').createServer().listen(process.env.PORT, '127.0.0.1')";
+    const registrar = wrap('polled', 'node', '-e', script);
+    await expect.poll(() => stateOf('polled'), PATIENCE).toBe('UP');
+    const poll = () => fetch(`http://${httpAddress}/api/v1/services/polled`);
+    await poll();
+    await sleep(POLLED_MS);
+    await poll();
+    registrar.kill('SIGTERM');
+    await expect.poll(() => stateOf('polled'), PATIENCE).toBe('DRAINING');
+    const drainsAtMs = performance.now();
+    await registrar.ended;
+    expect(performance.now() - drainsAtMs).toBeGreaterThan(POLLED_MS / 2);
+  }, 30_000);
+
+  it('that stop it stop us, too, and both go on together', async () => {
+    const registrar = wrap('stops', 'sh', '-c', 'echo pid $$; while :; do sleep 0.1; done');
+    const pid = Number((await said(registrar, 'pid ')).split(' ')[1]);
+    const states = () => [stateOfProcess(registrar.pid), stateOfProcess(pid)];
+    registrar.kill('SIGTSTP');
+    await expect.poll(states, PATIENCE).toEqual(['T', 'T']);
+    registrar.kill('SIGCONT');
+    await expect.poll(() => states().includes('T'), PATIENCE).toBe(false);
+    registrar.kill('SIGKILL');
+    await registrar.ended;
+  }, 30_000);
+});
+
+/** `$0` and what follows is the command line. */
+const OUTLIVING = [
+  ['nohup', 'nohup "$0" "$@"'],
+  ['a script that ignores SIGHUP', 'trap "" HUP; "$0" "$@"; exit $?'],
+  ['nohup at a terminal', 'unset _; exec env -u _ nohup "$0" "$@" 0>/dev/null'],
+] as const;
+
+it.each(OUTLIVING)(
+  'started by %s, both go on when the terminal is gone',
+  async (_, script) => {
+    const server = `process.on('SIGWINCH', () => console.log('still here'));
+    require('node:http').createServer().listen(process.env.PORT, '127.0.0.1', () =>
+      console.log('below', process.ppid))`;
+    const line = [MAIN, 'register', 'outlives', '--', 'node', '-e', server];
+    const shell = spawn('/bin/bash', ['-c', script, process.execPath, ...line], {
+      env: { ...process.env, ROLLCALL_ENDPOINTS: processes.endpoints.join() },
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
+    let said = '';
+    for (const stream of [shell.stdout, shell.stderr])
+      stream.on('data', (text: Buffer) => (said += text));
+    await expect.poll(() => said, PATIENCE).toMatch(/below \d+/);
+    const registrar = Number(/below (\d+)/.exec(said)![1]);
+    const hasEnded = () => shell.exitCode !== null || shell.signalCode !== null;
+    onTestFinished(() => void (hasEnded() || process.kill(registrar, 'SIGKILL')));
+    process.kill(registrar, 'SIGHUP');
+    process.kill(registrar, 'SIGWINCH');
+    await expect.poll(() => said, PATIENCE).toContain('still here');
+    expect(said).not.toMatch(/SIGHUP|draining/i);
+    process.kill(registrar, 'SIGTERM');
+    await once(shell, 'exit');
+    expect(said).toMatch(/SIGTERM.*draining/i);
+  },
+  30_000,
+);
+
+describe('its end', () => {
+  it('is ours, by exit code or by signal', async () => {
+    for (const [script, code, signal] of [
+      ['exit 9', 9, null],
+      ['kill -TERM $$', null, 'SIGTERM'],
+      ['kill -KILL $$', null, 'SIGKILL'],
+    ] as const) {
+      const registrar = wrap('ends', 'sh', '-c', script);
+      await registrar.ended;
+      expect([registrar.child.exitCode, registrar.child.signalCode]).toEqual([code, signal]);
+    }
+  }, 40_000);
+});
+
+describe('as the first process of a container', () => {
+  const isolated = ['--pid', '--fork', '--mount-proc'];
+  const canIsolate = spawnSync('unshare', [...isolated, 'true']).status === 0;
+  /** Two whose parents end before them, then how many of all are left as zombies, then a signal of its own. */
+  const script = `(sleep 0.1 &); (sleep 0.2 &); sleep 1
+    trap 'exit 5' HUP
+    echo zombies $(grep -l '^State:.Z' /proc/[0-9]*/status | wc -l)
+    while :; do sleep 0.1; done`;
+
+  it('what a program leaves behind is waited for, or what to use instead is said', async (context) => {
+    needs(context, canIsolate ? undefined : 'unshare may not make a process namespace here');
+    const words = [
+      MAIN,
+      'register',
+      'first',
+      '--endpoints',
+      '127.0.0.1:1',
+      '--',
+      'sh',
+      '-c',
+      script,
+    ];
+    const outer = spawn('unshare', [...isolated, '--kill-child', process.execPath, ...words]);
+    onTestFinished(() => void outer.kill('SIGKILL'));
+    const said = { out: '', err: '' };
+    outer.stdout.on('data', (text) => (said.out += text));
+    outer.stderr.on('data', (text) => (said.err += text));
+    await expect.poll(() => said.out, PATIENCE).toMatch(/zombies \d+\n/);
+    const canReplaceItself = 'execve' in process;
+    expect(said.out).toBe(canReplaceItself ? 'zombies 0\n' : 'zombies 2\n');
+    expect(said.err.includes('docker run --init')).toBe(!canReplaceItself);
+    const children = readFileSync(`/proc/${outer.pid}/task/${outer.pid}/children`, 'utf8');
+    process.kill(Number(children), 'SIGHUP');
+    const [code] = await once(outer, 'exit');
+    expect(code).toBe(5);
+  }, 30_000);
+});
+
+describe('without a cluster', () => {
+  it('the program starts at once, and joins when there is one', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'rollcall-wrap-'));
+    const [base, port] = (await freePorts(2)) as [number, number];
+    const endpoint = `127.0.0.1:${base}`;
+    const words = ['--endpoints', endpoint, '--port', String(port), '--', 'node', '-e', SERVER];
+    const registrar = processes.start('register', 'early', ...words);
+    await said(registrar, 'listening');
+    expect(await accepts(port)).toBe(true);
+    const others = (await freePorts(2)).map(String) as [string, string];
+    const [peer, http] = others;
+    const member = processes.start(
+      ...['serve', '--name', 'r1', '--data', folder, '--initial-members', `r1=127.0.0.1:${peer}`],
+      ...['--client-port', String(base), '--http-port', http],
+    );
+    await said(member, 'ready');
+    const own = connect([endpoint]);
+    const state = async () => (await own.instances('early')).instances[0]?.state;
+    await expect.poll(state, PATIENCE).toBe('UP');
+    await own.close();
+    registrar.kill('SIGTERM');
+    expect((await registrar.ended).code).toBe(143);
+    member.kill('SIGTERM');
+    await member.ended;
+    rmSync(folder, { recursive: true });
+  }, 60_000);
+
+  it('the program ends as promptly as it would alone', async () => {
+    const [port] = await freePorts(1);
+    const words = ['--endpoints', `127.0.0.1:${port}`, '--', 'sh', '-c', 'exit 4'];
+    const registrar = processes.start('register', 'alone', ...words);
+    expect((await registrar.ended).code).toBe(4);
+  }, 20_000);
+});
+
+describe('its address', () => {
+  const on = (host: string): string =>
+    `require('node:http').createServer().listen(process.env.PORT, '${host}')`;
+
+  it('is the loopback address on which it accepts, IPv6 included', async (context) => {
+    const all = Object.values(networkInterfaces()).flat();
+    const hasIpv6 = all.some((each) => each?.address === '::1');
+    needs(context, hasIpv6 ? undefined : 'needs IPv6');
+    wrap('six', 'node', '-e', on('::1'));
+    await expect.poll(() => stateOf('six'), PATIENCE).toBe('UP');
+    expect((await client.instances('six')).instances[0]?.url).toMatch(/^http:\/\/\[::1\]:\d+/);
+  });
+
+  it('is asked for when nobody answers where it is looked for, with what was tried', async (context) => {
+    needs(context, loopbackMissing());
+    const waiting = wrap('elsewhere', 'node', '-e', on('127.0.0.2'));
+    const line = await waiting.until(({ err }) => /^.*STARTING.*--address.*$/m.exec(err)?.[0]);
+    expect(line).toMatch(/127\.0\.0\.1\b[^,)]*refused/i);
+    expect(line).toContain('--address');
+  });
+
+  it('may be any that is said', async (context) => {
+    needs(context, loopbackMissing());
+    const command = ['--address', '127.0.0.2', '--', 'node', '-e', on('127.0.0.2')];
+    processes.start('register', 'said', ...command);
+    await expect.poll(() => stateOf('said'), PATIENCE).toBe('UP');
+  });
+});

@@ -1,0 +1,84 @@
+/**
+ * Goal: an open cluster is closed to plain text one member after the other, and whoever has changed to TLS meanwhile notices
+ * nothing: no write fails, nobody leaves the roll. The count of those who have not changed says when it is safe.
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { fetchDirectly } from '../../../src/cli/direct-fetch.js';
+import { secureContextOf } from '../../../src/client/core/secure-context.js';
+import { connect } from '../../../src/client/index.js';
+import { TestCluster } from '../../support/cluster.js';
+import { figure, until } from '../../support/drill.js';
+import { errorWith } from '../../support/errors.js';
+import { LiveRoll } from '../../support/live-roll.js';
+import { Processes } from '../../support/processes.js';
+import { WriteLoad } from '../../support/write-load.js';
+
+const MEMBERS = ['r1', 'r2', 'r3'];
+const START_MS = 60_000;
+
+test('member by member, from accept over prefer to require', async () => {
+  const onEnd = (close: () => unknown) => onTestFinished(async () => void (await close()));
+  const certs = mkdtempSync(join(tmpdir(), 'rollcall-certs-'));
+  onEnd(() => rmSync(certs, { recursive: true }));
+  const processes = new Processes();
+  await processes.run('cert', 'init', '--dir', certs);
+  for (const name of MEMBERS) await processes.run('cert', 'member', name, '--dir', certs);
+
+  const cluster = await TestCluster.start();
+  const { endpoints } = cluster;
+  const change = async (mode: string) => {
+    for (const name of MEMBERS) {
+      await cluster.stop(name);
+      cluster.start(name, { env: { ROLLCALL_TLS_DIR: certs, ROLLCALL_TLS: mode } });
+      await cluster.untilReady(name, START_MS);
+    }
+  };
+  const late = connect(endpoints, { tls: false });
+  onEnd(() => late.close());
+  await late.ready();
+  await change('accept');
+
+  const ca = join(certs, 'ca.crt');
+  vi.stubEnv('ROLLCALL_CA', ca);
+  onEnd(() => vi.unstubAllEnvs());
+  const client = connect(endpoints);
+  onEnd(() => client.close());
+  const roll = await LiveRoll.start({ endpoints, clients: 4, onEnd });
+  await until(() => roll.size === 4, 'the watcher sees everyone');
+  const load = await WriteLoad.start(client, { parent: '/through-the-change' });
+  onEnd(() => load.stop());
+
+  const plaintext = async () => {
+    const secureContext = secureContextOf({ ca });
+    const texts = cluster.members.map(async ({ httpAddress }) => {
+      const signal = AbortSignal.timeout(5_000);
+      const answer = await fetchDirectly(`https://${httpAddress}/metrics`, {
+        signal,
+        secureContext,
+      });
+      return Number(
+        /^rollcall_door_plaintext\{door="client"\} (\d+)/m.exec(await answer.text())?.[1],
+      );
+    });
+    return (await Promise.all(texts)).reduce((sum, count) => sum + (count || 0), 0);
+  };
+  await late.get('/');
+  expect(await plaintext()).toBeGreaterThan(0);
+  await change('prefer');
+  await late.close();
+  await until(async () => (await plaintext()) === 0, 'nobody speaks plain text any more');
+  await change('require');
+
+  const { count } = load;
+  await until(() => load.count > count, 'writes go on');
+  await load.stop();
+  expect(load.failures).toEqual([]);
+  expect([roll.leaves, roll.upsets]).toEqual([[], []]);
+  figure('writes acknowledged while members changed to TLS', load.count);
+  const forgotten = connect(endpoints, { tls: false, failFast: true });
+  onEnd(() => forgotten.close());
+  await expect(forgotten.get('/')).rejects.toThrow(errorWith('UNAUTHENTICATED', 'ROLLCALL_CA'));
+}, 300_000);

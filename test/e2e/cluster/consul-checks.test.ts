@@ -1,0 +1,53 @@
+/** Goal: each server that leaves its checks to others is asked by one member, and by another one when that has died. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, onTestFinished, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import { TestCluster } from '../../support/cluster.js';
+import { figure, until } from '../../support/drill.js';
+
+/** So many that each of three members has some. */
+const SERVERS = 12;
+const COUNTED_MS = 5_000;
+
+test('members share the checks, and take over those of a member that is killed', async () => {
+  const cluster = await TestCluster.start({
+    consul: true,
+    flags: ['--consul-checks', '127.0.0.0/8'],
+  });
+  const roll = connect(cluster.endpoints);
+  onTestFinished(() => roll.close());
+  const asked = new Map<string, number>();
+  let isWell = true;
+  const server = createServer((request, response) => {
+    asked.set(request.url!, (asked.get(request.url!) ?? 0) + 1);
+    response.writeHead(isWell ? 200 : 503).end();
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void server.close());
+  const { port } = server.address() as AddressInfo;
+  const door = `http://127.0.0.1:${cluster.member('r1').consulPort}/v1/agent/service/register`;
+  for (let i = 0; i < SERVERS; i++) {
+    const Check = { HTTP: `http://127.0.0.1:${port}/${i}`, Interval: '1s' };
+    const body = JSON.stringify({ Name: 'web', ID: `s${i}`, Port: 1000 + i, Check });
+    expect((await fetch(door, { method: 'PUT', body })).status).toBe(200);
+  }
+  const count = async (state: string): Promise<number> => {
+    const { instances } = await roll.instances('web');
+    return instances.filter((instance) => instance.state === state).length;
+  };
+  await until(async () => (await count('UP')) === SERVERS, 'all are well');
+
+  asked.clear();
+  await sleep(COUNTED_MS);
+  figure('questions to each server in 5 s', [...asked.values()].join(', '));
+  // Two members would ask it ten times.
+  expect(Math.max(...asked.values())).toBeLessThanOrEqual(7);
+  await cluster.kill('r1');
+  isWell = false;
+  await until(async () => (await count('DOWN')) === SERVERS, 'the others see that none is well');
+  isWell = true;
+  await until(async () => (await count('UP')) === SERVERS, 'and that all are');
+}, 90_000);

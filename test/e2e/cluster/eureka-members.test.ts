@@ -1,0 +1,85 @@
+/**
+ * Goal: what a client of Eureka has registered stays, and nobody is told a shorter list, whatever becomes of the members. Method: the
+ * requests of its clients, to three members that are killed.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, test } from 'vitest';
+import { TestCluster } from '../../support/cluster.js';
+
+const HEADERS = { accept: 'application/json', 'content-type': 'application/json' };
+const IDS = Array.from({ length: 10 }, (_, i) => `orders:${8080 + i}`);
+/** Most clients give up after five seconds, and some that were refused at their start never come back. */
+const PATIENCE_MS = 5_000;
+/** More than the time in which another leader is found. */
+const WITHOUT_LEADER_MS = 2_000;
+
+function ask(cluster: TestCluster, member: string, path: string, options: RequestInit = {}) {
+  const url = `http://127.0.0.1:${cluster.member(member).eurekaPort}/eureka/apps${path}`;
+  return fetch(url, { headers: HEADERS, signal: AbortSignal.timeout(PATIENCE_MS), ...options });
+}
+
+function register(cluster: TestCluster, member: string, id: string): Promise<Response> {
+  const port = { $: Number(id.split(':')[1]), '@enabled': true };
+  const instance = {
+    app: 'orders',
+    instanceId: id,
+    ipAddr: '10.0.0.1',
+    hostName: '10.0.0.1',
+    port,
+  };
+  return ask(cluster, member, '/orders', { method: 'POST', body: JSON.stringify({ instance }) });
+}
+
+const renew = (cluster: TestCluster, member: string, id: string) =>
+  ask(cluster, member, `/orders/${id}`, { method: 'PUT' });
+
+async function listedAt(cluster: TestCluster, member: string): Promise<readonly string[] | number> {
+  const answer = await ask(cluster, member, '');
+  if (!answer.ok) return answer.status;
+  const { applications } = (await answer.json()) as {
+    readonly applications: {
+      readonly application: { readonly instance: { readonly instanceId: string }[] }[];
+    };
+  };
+  const instances = applications.application.flatMap(({ instance }) => instance);
+  return instances.map(({ instanceId }) => instanceId).sort();
+}
+
+test('ten registrations outlive the member that took them, and an election is waited for', async () => {
+  const cluster = await TestCluster.start({ eureka: true });
+  const leader = await cluster.untilLeader();
+  for (const id of IDS) expect((await register(cluster, leader, id)).status).toBe(204);
+  await cluster.kill(leader);
+  const [one, other] = ['r1', 'r2', 'r3'].filter((name) => name !== leader) as [string, string];
+
+  // Nobody leads now.
+  expect((await register(cluster, one, 'orders:9000')).status).toBe(204);
+  const all = [...IDS, 'orders:9000'];
+  for (const id of all) expect((await renew(cluster, other, id)).status).toBe(200);
+  expect(await listedAt(cluster, other)).toEqual(all);
+
+  await cluster.kill(other);
+  await sleep(WITHOUT_LEADER_MS);
+  const heartbeats = [IDS[0]!, 'nobody'].map((id) => renew(cluster, one, id));
+  const statuses = (await Promise.all(heartbeats)).map(({ status }) => status);
+  expect(statuses, 'heartbeats without a leader').toEqual([500, 500]);
+  expect(await listedAt(cluster, one), 'the last list').toEqual(all);
+
+  // From its first moment on it says all or nothing.
+  cluster.start(other);
+  const heard: unknown[] = [];
+  while (!Array.isArray(heard.at(-1)))
+    heard.push(await listedAt(cluster, other).catch(() => 'closed'));
+  expect(heard.filter((said) => said !== 'closed' && said !== 500)).toEqual([all]);
+}, 60_000);
+
+test('who registers while no majority answers is kept waiting until it does', async () => {
+  const cluster = await TestCluster.start({ eureka: true });
+  const leader = await cluster.untilLeader();
+  const others = ['r1', 'r2', 'r3'].filter((name) => name !== leader);
+  for (const name of others) cluster.signal(name, 'SIGSTOP');
+  const registered = register(cluster, leader, 'orders:8080');
+  await sleep(WITHOUT_LEADER_MS);
+  for (const name of others) cluster.signal(name, 'SIGCONT');
+  expect((await registered).status).toBe(204);
+}, 60_000);

@@ -1,0 +1,174 @@
+/**
+ * Goal: environments are kept apart in one cluster, whoever asks: commands, the SDK, plain gRPC and ZooKeeper's clients, at
+ * real members.
+ */
+import { credentials, Client as GrpcClient, Metadata } from '@grpc/grpc-js';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { type Client, type ClientOptions, connect } from '../../../src/client/index.js';
+import type * as wire from '../../../src/gen/index.js';
+import { services } from '../../../src/rpc/definitions.js';
+import { create, Talk } from '../../support/doors/zookeeper/talk.js';
+import { TestCluster } from '../../support/cluster.js';
+import { errorWith } from '../../support/errors.js';
+import { stable } from '../../support/process-output.js';
+import { Processes } from '../../support/processes.js';
+
+/** Several commands, one after the other. */
+const TIMEOUT_MS = 60_000;
+const STAGING = ['--namespace', 'staging'] as const;
+
+const processes = new Processes();
+const clients: Client[] = [];
+let cluster: TestCluster;
+let closeCluster: () => Promise<void>;
+
+function client(options: ClientOptions = {}): Client {
+  const made = connect(cluster.endpoints, options);
+  clients.push(made);
+  return made;
+}
+
+beforeAll(async () => {
+  cluster = await TestCluster.start({
+    zookeeper: true,
+    flags: ['--zookeeper-namespace', 'staging'],
+    onEnd: (close) => (closeCluster = close),
+  });
+  processes.endpoints = cluster.endpoints;
+  const made = await processes.run('namespace', 'create', 'staging');
+  expect(made).toMatchObject({ code: 0, err: '' });
+}, TIMEOUT_MS);
+
+afterAll(async () => {
+  await Promise.all(clients.map((one) => one.close()));
+  await processes.stopAll();
+  await closeCluster();
+});
+
+test(
+  'a server of one environment is found there and nowhere else',
+  async () => {
+    const [here, there] = [client({ namespace: 'staging' }), client()];
+    await here.register('web', { address: '10.0.0.1', port: 80 });
+    await using found = here.discover('web');
+    await found.ready();
+    expect(found.instances).toMatchObject([{ address: '10.0.0.1' }]);
+    expect((await there.instances('web')).instances).toEqual([]);
+    expect(await there.services()).toEqual([]);
+    expect((await processes.run(...STAGING, 'services')).out).toContain('web');
+    expect((await processes.run('services')).out).not.toContain('web');
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  'who expects instances there reads that no alarm counts them',
+  async () => {
+    const words = ['services', 'set', 'api', '--expect', '3'];
+    const set = await processes.run(...STAGING, ...words);
+    expect(set.code).toBe(0);
+    expect(stable(set.err)).toMatchInlineSnapshot(`
+      "no service 'api'
+      no metric and no alarm counts services of staging: see \`rollcall services\` there
+      if that is not the name you meant: rollcall services set api --expect 0"
+    `);
+    expect((await processes.run(...STAGING, 'services')).out).toMatch(/^api .*3/m);
+    expect((await processes.run(...STAGING, ...words.slice(0, -1), '0')).err).toBe('');
+    expect(stable((await processes.run(...words)).err)).toMatchInlineSnapshot(`
+      "no service 'api'
+      if that is not the name you meant: rollcall services set api --expect 0"
+    `);
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  'ZooKeeper’s clients are in the namespace of their door',
+  async () => {
+    const { zookeeperPort } = cluster.member('r1');
+    const talk = await Talk.begin(`127.0.0.1:${zookeeperPort}`);
+    const { code } = await talk.do(...create('/by-zookeeper', 'x'));
+    talk.close();
+    expect(code).toBe(0);
+    expect(await client({ namespace: 'staging' }).get('/by-zookeeper')).toBeDefined();
+    expect(await client().get('/by-zookeeper')).toBeUndefined();
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  'a plain gRPC call names it in a header',
+  async () => {
+    await client({ namespace: 'staging' }).create('/of-staging', 'x');
+    const [endpoint = ''] = cluster.endpoints;
+    const grpc = new GrpcClient(endpoint, credentials.createInsecure());
+    const ask = (headers: Record<string, string>) =>
+      new Promise<string>((resolve) => {
+        const { path, requestSerialize, responseDeserialize } = services.Tree.Get;
+        const metadata = new Metadata();
+        for (const [name, value] of Object.entries(headers)) metadata.set(name, value);
+        const request = { path: '/of-staging' } as wire.GetRequest;
+        const serialize = requestSerialize as (message: wire.GetRequest) => Buffer;
+        grpc.makeUnaryRequest(
+          path,
+          serialize,
+          responseDeserialize,
+          request,
+          metadata,
+          (error, found) =>
+            resolve(error?.details ?? (found?.node === undefined ? 'absent' : 'there')),
+        );
+      });
+    expect(await ask({ 'rollcall-namespace': 'staging' })).toBe('there');
+    expect(await ask({})).toBe('absent');
+    expect(await ask({ 'rollcall-namespace': 'default' })).toBe('absent');
+    expect(await ask({ 'rollcall-namespace': 'none' })).toMatchInlineSnapshot(
+      `"there is no namespace "none" for ip:127.0.0.1"`,
+    );
+    expect(await ask({ 'rollcall-namespace': '../x' })).toMatchInlineSnapshot(
+      `"the name of a namespace has up to 64 small letters, digits, "-", "_" and ".", and begins with a letter or digit"`,
+    );
+    grpc.close();
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  'a token made in one is good there, without naming it, and nowhere else',
+  async () => {
+    const command = ['access', 'token', 'create', 'ci', '--role', 'operator'];
+    const token = (await processes.run(...STAGING, ...command)).out.trim();
+    expect(token).toMatch(/^rct_staging\/ci\./);
+    const bearer = client({ token });
+    await bearer.create('/by-token', 'x');
+    expect(await client({ namespace: 'staging' }).get('/by-token')).toBeDefined();
+    await expect(client({ token, namespace: 'other' }).get('/by-token')).rejects.toThrow(
+      errorWith('DENIED', '"other"'),
+    );
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  'operators see how much is in each, and remove one when nobody is in it',
+  async () => {
+    await processes.run('namespace', 'create', 'brief');
+    await processes.run('--namespace', 'brief', 'tree', 'create', '/x', 'y');
+    const listed = await processes.run('namespace', 'list', '-o', 'json');
+    const names = (JSON.parse(listed.out) as { name: string }[]).map(({ name }) => name);
+    expect(names).toEqual(['default', 'brief', 'staging']);
+    const refused = await processes.run('namespace', 'remove', 'brief');
+    expect(stable(refused.err)).toMatchInlineSnapshot(`
+      "error: NOT_EMPTY: namespace brief holds 1 nodes: delete them first, or with it
+        remedy: \`rollcall --namespace brief sessions\` names its clients; --recursive deletes its nodes with it"
+    `);
+    const removed = await processes.run('namespace', 'remove', 'brief', '--recursive');
+    expect(removed).toMatchObject({ code: 0, err: '' });
+    const gone = await processes.run('--namespace', 'brief', 'tree', 'ls', '/');
+    expect(stable(gone.err)).toMatchInlineSnapshot(`
+      "error: there is no namespace "brief"
+        remedy: see \`rollcall namespace list\`, or make it with \`rollcall namespace create\`"
+    `);
+  },
+  TIMEOUT_MS,
+);

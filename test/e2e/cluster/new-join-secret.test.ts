@@ -1,0 +1,56 @@
+/**
+ * Goal: a cluster that runs without a join secret gets one, member after member, and nobody notices: no write fails. At the
+ * end who has no secret is kept out, and only then are rules of access enforced without a further word.
+ */
+import { randomBytes } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import { whoAnswers } from '../../../src/transport/meeting.js';
+import { TestCluster } from '../../support/cluster.js';
+import { figure, scaled, seconds, until } from '../../support/drill.js';
+import { mentioning } from '../../support/errors.js';
+import { Processes } from '../../support/processes.js';
+import { WriteLoad } from '../../support/write-load.js';
+
+const PER_SECOND = scaled(100, 500);
+const START_MS = 60_000;
+
+test('a secret is shown by all members, then required', async () => {
+  const cluster = await TestCluster.start();
+  const file = join(cluster.folder, 'join-secret');
+  writeFileSync(file, randomBytes(32).toString('hex'), { mode: 0o600 });
+  const processes = new Processes();
+  processes.endpoints = cluster.endpoints;
+  const enforce = () => processes.run('access', 'mode', 'enforce');
+  await processes.run('access', 'grant', 'anonymous', 'admin');
+  const early = await enforce();
+  expect([early.code, early.err]).toEqual([1, mentioning('r1, r2, r3')]);
+  const client = connect(cluster.endpoints);
+  onTestFinished(() => client.close());
+  const load = await WriteLoad.start(client, { parent: '/meanwhile', perSecond: PER_SECOND });
+  onTestFinished(() => load.stop());
+  const fromMs = performance.now();
+  for (const mode of ['accept', 'require']) {
+    for (const { name } of cluster.members) {
+      await cluster.stop(name);
+      const env = { ROLLCALL_JOIN_SECRET_FILE: file, ROLLCALL_JOIN_SECRET_MODE: mode };
+      cluster.start(name, { env });
+      await cluster.untilReady(name, START_MS);
+    }
+  }
+  const { count } = load;
+  await until(() => load.count > count, 'writes go on');
+  const gapMs = load.longestGapMs(fromMs, performance.now());
+  await load.stop();
+  expect(load.failures).toEqual([]);
+  expect(await load.compare()).toEqual({ lost: [], twice: [], unwanted: [] });
+  figure('writes a second, of which none failed', PER_SECOND);
+  figure('writes acknowledged meanwhile', load.count);
+  figure('longest time without one', seconds(gapMs));
+  for (const { name, peerPort } of cluster.members) {
+    expect(await whoAnswers({ name, peerAddress: `127.0.0.1:${peerPort}` })).toBe('closed');
+  }
+  expect((await enforce()).code).toBe(0);
+}, 300_000);

@@ -1,0 +1,146 @@
+/**
+ * Goal: whoever follows a cluster follows the one that takes its place, and never takes what it knew of the former for
+ * what is. Method: real members with empty disks at the addresses of those that were killed, under living clients.
+ */
+
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import * as grpc from '@grpc/grpc-js';
+import { expect, onTestFinished, test } from 'vitest';
+import { type Client, type ClientLogger, connect } from '../../../src/client/index.js';
+import { installResolver } from '../../../src/integrations/grpc/index.js';
+import { createFetch } from '../../../src/integrations/http/index.js';
+import { httpServer } from '../../support/cli/check/servers.js';
+import { createCaller, startServer } from '../../support/integrations/grpc/support.js';
+import { TestCluster } from '../../support/cluster.js';
+import { until } from '../../support/drill.js';
+import { Processes } from '../../support/processes.js';
+
+const place = (port: number) => ({ address: '127.0.0.1', port });
+
+function client(endpoints: readonly string[], warnings: string[] = []): Client {
+  const ignore = (): void => undefined;
+  const warn = (_: object, text: string): void => void warnings.push(text);
+  const logger: ClientLogger = { debug: ignore, info: ignore, warn, error: ignore };
+  const made = connect(endpoints, { logger });
+  onTestFinished(() => made.close());
+  return made;
+}
+
+/** How often another cluster was told of. */
+const told = (warnings: readonly string[]): number =>
+  warnings.filter((text) => text.startsWith('another cluster')).length;
+
+test.each([1, 3])(
+  'callers, watches and registrations go over to it, with %i members',
+  async (members) => {
+    const cluster = await TestCluster.start({ members });
+    const { endpoints } = cluster;
+    const former = connect(endpoints);
+    for (const port of [1, 2, 3, 4])
+      await former.register('web', place(port), { id: `old${port}` });
+    const warnings: string[] = [];
+    const caller = client(endpoints, warnings);
+    const view = await caller.discover('web').ready({ min: 4 });
+    const staying = await client(endpoints).register('stays', place(9), { id: 'one' });
+    const states: string[] = [];
+    view.subscribe(({ state, instances }) =>
+      states.push(`${state} ${instances.map(({ id }) => id)}`),
+    );
+    const marked: boolean[] = [];
+    caller.watch('/services/web', { scope: 'children' }).subscribe((event) => {
+      if (event.type === 'snapshot') marked.push(event.marked);
+    });
+    await until(() => marked.length === 1, 'it is watched');
+    await cluster.killAll();
+    await former.close();
+    await cluster.foundAnew();
+
+    const server = client(endpoints);
+    await server.register('web', place(5), { id: 'new' });
+    await until(
+      () => view.state === 'LIVE' && view.instances.length === 1,
+      'the new list is there',
+    );
+    // Past the revision that the former cluster had reached, nothing of it comes back.
+    for (let i = 0; i < 60; i++) await server.create(`/n${i}`);
+    await server.register('web', place(6), { id: 'newer' });
+    await until(() => view.instances.length === 2, 'it goes on');
+    const ids = view.instances.map(({ id }) => id);
+    expect([ids, view.state, view.ageMs]).toEqual([['new', 'newer'], 'LIVE', 0]);
+    const { instances, history } = await caller.instances('web');
+    expect(instances.map(({ id }) => id)).toEqual(ids);
+    expect(caller.describe().history).toBe(history);
+    const after = states.slice(states.findIndex((each) => each.startsWith('STALE')));
+    expect(after.filter((each) => each.startsWith('LIVE') && each.includes('old'))).toEqual([]);
+    expect(marked).toEqual([false, true]);
+    expect(told(warnings)).toBe(1);
+    await until(async () => (await caller.instances('stays')).instances.length === 1, 'it is back');
+    // Others may hear of it a moment sooner than its server.
+    await until(() => staying.state === 'REGISTERED', 'its server knows');
+  },
+  120_000,
+);
+
+test('calls over gRPC and HTTP reach its servers, and commands that watch run for them', async () => {
+  const cluster = await TestCluster.start({ members: 1 });
+  const { endpoints, folder } = cluster;
+  const former = connect(endpoints);
+  await former.register('web', place(1), { id: 'old' });
+  await former.register('names', { ...place(1), protocol: 'grpc' }, { id: 'old' });
+  const caller = client(endpoints);
+  installResolver(caller, { scheme: 'replaced' });
+  const names = createCaller(grpc, 'replaced:///names');
+  onTestFinished(() => names[Symbol.dispose]());
+  const ask = createFetch(caller.discover('web'));
+  const runs = join(folder, 'runs');
+  const processes = new Processes();
+  onTestFinished(() => processes.stopAll());
+  processes.endpoints = endpoints;
+  processes.start('watch', 'web', '--exec', `echo "$ROLLCALL_URLS" >> ${runs}`);
+  await until(() => existsSync(runs), 'it ran for the former');
+  await names.who().catch(() => undefined);
+  await cluster.killAll();
+  await former.close();
+  await cluster.foundAnew();
+
+  const named = await startServer('new');
+  onTestFinished(() => named[Symbol.asyncDispose]());
+  const port = await httpServer((_, response) => response.end('hello'));
+  const server = client(endpoints);
+  await server.register('web', place(port), { id: 'new' });
+  await server.register('names', { ...place(named.port), protocol: 'grpc' }, { id: 'new' });
+  await until(async () => (await names.who().catch(() => '')) === 'new', 'gRPC finds it');
+  await until(async () => (await ask('/').catch(() => undefined))?.ok, 'HTTP finds it');
+  const last = () => readFileSync(runs, 'utf8').trimEnd().split('\n').at(-1);
+  await until(() => last() === `http://127.0.0.1:${port}`, 'the command ran for it');
+}, 120_000);
+
+test('endpoints of two clusters are refused by name, and a caller of one stays with it', async () => {
+  const [ours, others] = [
+    await TestCluster.start({ members: 1 }),
+    await TestCluster.start({ members: 1 }),
+  ];
+  const both = [...ours.endpoints, ...others.endpoints];
+  const torn = client(both);
+  const calls = [
+    torn.instances('web'),
+    torn.create('/x'),
+    torn.status(),
+    torn.register('web', place(1)),
+  ];
+  for (const call of await Promise.allSettled(calls)) {
+    expect(call).toMatchObject({ status: 'rejected', reason: { code: 'WRONG_CLUSTER' } });
+    for (const endpoint of both)
+      expect(String((call as PromiseRejectedResult).reason)).toContain(endpoint);
+  }
+  await expect(torn.discover('web').ready()).rejects.toMatchObject({ code: 'WRONG_CLUSTER' });
+  const processes = new Processes();
+  processes.endpoints = both;
+  onTestFinished(() => processes.stopAll());
+  expect(await processes.run('services')).toMatchObject({
+    err: expect.stringContaining('WRONG_CLUSTER'),
+  });
+  for (const { endpoints } of [ours, others])
+    expect(await client(endpoints).get('/x')).toBeUndefined();
+}, 120_000);

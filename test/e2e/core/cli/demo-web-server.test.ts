@@ -1,0 +1,39 @@
+/** Goal: a server of the demonstration leaves in order whenever it is asked to, also while it joins. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { dirname, join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { connect, type RollEvent } from '../../../../src/client/index.js';
+import { Harness } from '../../../support/doors/grpc/harness.js';
+import { MAIN } from '../../../support/cluster.js';
+import { LinkProxy } from '../../../support/proxy.js';
+
+const PROGRAM = join(dirname(MAIN), 'web-server.js');
+
+test('a server stopped before it has heard that it joined drains and deregisters', async () => {
+  const harness = await Harness.start();
+  onTestFinished(() => harness.stop());
+  const proxy = await LinkProxy.start({ target: harness.address });
+  onTestFinished(() => proxy.close());
+  proxy.delay(200);
+  const client = connect(harness.address, { learnMembers: false });
+  onTestFinished(() => client.close());
+
+  const server = spawn(process.execPath, [PROGRAM, proxy.address, 'blue'], { stdio: 'inherit' });
+  onTestFinished(() => void server.kill('SIGKILL'));
+  const seen: string[] = [];
+  for await (const event of client.roll('web')) {
+    seen.push(...stepOf(event));
+    if (event.type === 'join') server.kill('SIGTERM');
+    if (event.type === 'leave') break;
+  }
+  expect(seen).toEqual(['join', 'DRAINING', 'closed']);
+  if (server.exitCode === null) await once(server, 'exit');
+  expect(server.exitCode).toBe(0);
+});
+
+function stepOf(event: RollEvent): string[] {
+  if (event.type === 'change') return [event.instance.state];
+  if (event.type === 'leave') return [event.reason];
+  return event.type === 'join' ? ['join'] : [];
+}

@@ -1,0 +1,233 @@
+/**
+ * Goal: `serve` and `dev` as a person meets them, and what they leave behind, which is nothing. The
+ * built command, real processes, free ports.
+ */
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { createServer } from 'node:net';
+import { networkInterfaces, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { connect } from '../../../../src/client/index.js';
+import { TestCluster } from '../../../support/cluster.js';
+import { freeBasePort } from '../../../support/ports.js';
+import { numbersIn, stable } from '../../../support/process-output.js';
+import { Process } from '../../../support/processes.js';
+
+function temporaryFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'rollcall-e2e-'));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  return folder;
+}
+
+/** Its temporary folders are below `cwd`, so that what is left of them can be seen. */
+function start(cwd: string, ...args: string[]): Process {
+  const started = new Process(args, { ...process.env, TMPDIR: cwd, NO_COLOR: '1' }, { cwd });
+  onTestFinished(async () => {
+    started.kill('SIGKILL');
+    await started.ended;
+  });
+  return started;
+}
+
+const readyLine = ({ lines }: Process) => lines.find((line) => line.startsWith('ready  '));
+
+async function answers(httpAddress: string): Promise<boolean> {
+  return fetch(`http://${httpAddress}/livez`).then(
+    ({ ok }) => ok,
+    () => false,
+  );
+}
+
+async function until(condition: () => Promise<boolean> | boolean, what: string): Promise<void> {
+  const deadline = performance.now() + 15_000;
+  while (!(await condition())) {
+    if (performance.now() > deadline) throw new Error(`never: ${what}`);
+    await new Promise((resolve) => setTimeout(resolve, 30));
+  }
+}
+
+test('dev is ready, tells where, and leaves nothing behind', async () => {
+  const folder = temporaryFolder();
+  const base = await freeBasePort();
+  const dev = start(folder, 'dev', '--base-port', String(base));
+  const line = await dev.until(readyLine);
+  const endpoints = [base, base + 10, base + 20].map((port) => `127.0.0.1:${port}`).join();
+  expect(line).toMatch(new RegExp(`^ready  ${endpoints} .*\\d+\\.\\d s$`));
+  expect(readFileSync(join(folder, '.rollcall', 'endpoint'), 'utf8').trim()).toBe(endpoints);
+  const guests = [0, 1, 2].map((i) => `127.0.0.1:${2181 + base - 8655 + i}`).join();
+  await dev.until(({ lines }) => lines.find((line) => line === `zookeeper  ${guests}`));
+  dev.kill('SIGINT');
+  expect((await dev.ended).code).toBe(0);
+  expect(readdirSync(folder)).toEqual([]);
+  for (const port of [base, base + 10, base + 20]) {
+    expect(await answers(`127.0.0.1:${port + 2}`)).toBe(false);
+  }
+}, 40_000);
+
+test('dev looks after services of this machine that leave that to Consul, at once', async () => {
+  const base = await freeBasePort();
+  const args = ['--base-port', String(base), '--members', '1', '--consul'];
+  const dev = start(temporaryFolder(), 'dev', ...args);
+  const line = await dev.until(({ lines }) => lines.find((one) => one.startsWith('consul  ')));
+  const url = `http://${line.replace('consul  ', '')}/v1/agent/service/register`;
+  const own = Object.values(networkInterfaces()).flatMap((found) => found ?? []);
+  for (const { address } of own.filter(({ family }) => family === 'IPv4')) {
+    const Check = { HTTP: `http://${address}:${base + 2}/livez`, Interval: '10s' };
+    const body = JSON.stringify({ Name: 'web', Port: 1, Check });
+    const said = await fetch(url, { method: 'PUT', body });
+    expect([said.status, await said.text()]).toEqual([200, '']);
+  }
+}, 40_000);
+
+test('the demonstration shows a bad version that gets some users, and is taken back', async () => {
+  const folder = temporaryFolder();
+  const base = String(await freeBasePort());
+  const demo = start(folder, 'dev', '--demo', '--release', '--base-port', base);
+  const line = (text: string) => demo.until(({ lines }) => lines.find((one) => one.includes(text)));
+  await line('version=8 has 5 % of the users');
+  expect(await line('nobody gets version=8 any more')).toMatch(/version=8\D+\d+\D+\d+/);
+  demo.kill('SIGINT');
+  expect((await demo.ended).code).toBe(0);
+}, 60_000);
+
+test('dev that is interrupted before it is ready ends at once, not when it would have given up', async () => {
+  const folder = temporaryFolder();
+  const dev = start(folder, 'dev', '--base-port', String(await freeBasePort()));
+  await dev.until(({ lines }) => lines[0]);
+  dev.kill('SIGINT');
+  const begin = performance.now();
+  expect((await dev.ended).code).toBe(0);
+  expect(performance.now() - begin).toBeLessThan(12_000);
+  expect(readdirSync(folder)).toEqual([]);
+}, 40_000);
+
+test('members do not outlive a supervisor that is killed', async () => {
+  const folder = temporaryFolder();
+  const base = await freeBasePort();
+  const dev = start(folder, 'dev', '--members', '1', '--base-port', String(base));
+  await dev.until(readyLine);
+  expect(await answers(`127.0.0.1:${base + 2}`)).toBe(true);
+  dev.kill('SIGKILL');
+  await until(async () => !(await answers(`127.0.0.1:${base + 2}`)), 'the member ends');
+}, 40_000);
+
+test('a named folder is kept, and the cluster comes back from it', async () => {
+  const folder = temporaryFolder();
+  const base = String(await freeBasePort());
+  for (let i = 0; i < 2; i++) {
+    const dev = start(folder, 'dev', '--members', '1', '--base-port', base, '--data', 'kept');
+    await dev.until(readyLine);
+    dev.kill('SIGTERM');
+    expect((await dev.ended).code).toBe(0);
+    expect(existsSync(join(folder, 'kept', 'r1'))).toBe(true);
+  }
+}, 40_000);
+
+test('dev grows from one member to three in the same folder, and says that it does not shrink', async () => {
+  const folder = temporaryFolder();
+  const base = await freeBasePort();
+  const place = ['--base-port', String(base), '--data', 'kept'];
+  const alone = start(folder, 'dev', '--members', '1', ...place);
+  await alone.until(readyLine);
+  const client = connect(`127.0.0.1:${base}`);
+  await client.create('/kept', 'x');
+  await client.close();
+  alone.kill('SIGTERM');
+  await alone.ended;
+
+  const grown = start(folder, 'dev', ...place);
+  await grown.until(readyLine);
+  const last = connect(`127.0.0.1:${base + 20}`);
+  onTestFinished(() => last.close());
+  expect(await last.get('/kept')).toBeDefined();
+  await until(async () => (await last.members()).every(({ voter }) => voter), 'three votes');
+  grown.kill('SIGTERM');
+  await grown.ended;
+
+  const { code, err } = await start(folder, 'dev', '--members', '1', ...place).ended;
+  expect(code).toBe(2);
+  expect(stable(err)).toMatchInlineSnapshot(`
+    "error: kept holds a cluster of 3 members
+      remedy: --members 3, or another folder with --data"
+  `);
+}, 60_000);
+
+test('a port in use is named, with the next base that is free', async () => {
+  const folder = temporaryFolder();
+  const base = await freeBasePort();
+  const other = createServer().listen(base + 11, '127.0.0.1');
+  onTestFinished(() => void other.close());
+  await new Promise((resolve) => other.once('listening', resolve));
+  const { code, err } = await start(folder, 'dev', '--base-port', String(base)).ended;
+  expect(code).toBe(2);
+  expect(numbersIn(err)).toContain(base + 11);
+  expect(err).toMatch(/--base-port \d+/);
+  expect(existsSync(join(folder, '.rollcall'))).toBe(false);
+}, 20_000);
+
+test.each(['dev', 'demo'])(
+  '%s says that a folder cannot be had, and ends',
+  async (command) => {
+    const folder = temporaryFolder();
+    const base = String(await freeBasePort());
+    const data = '/proc/rollcall/data';
+    const { code, err } = await start(folder, command, '--base-port', base, '--data', data).ended;
+    expect(code).toBe(1);
+    expect(err).toContain(data);
+    expect(err).toContain('--data');
+    expect(err).not.toMatch(/^\s+at /m);
+  },
+  20_000,
+);
+
+test('dev ends when a member cannot start, and passes on why', async () => {
+  const folder = temporaryFolder();
+  mkdirSync(join(folder, 'data'));
+  writeFileSync(join(folder, 'data', 'r2'), 'no folder');
+  const base = String(await freeBasePort());
+  const { code, err } = await start(folder, 'dev', '--base-port', base, '--data', 'data').ended;
+  expect(code).toBe(1);
+  expect(stable(err)).toMatchInlineSnapshot(`
+    "error: <tmp>/data/r2 is not a folder
+      remedy: name a folder with --data that this user may write to
+    error: member r2 could not start
+      remedy: see above what it says"
+  `);
+}, 30_000);
+
+test('dev in a folder that cannot be written to runs, and says how programs find it', async () => {
+  const folder = temporaryFolder();
+  const base = await freeBasePort();
+  const args = ['dev', '--members', '1', '--base-port', String(base)];
+  const dev = new Process(args, { ...process.env, TMPDIR: folder }, { cwd: '/proc' });
+  onTestFinished(() => void dev.kill('SIGKILL'));
+  await dev.until(readyLine);
+  dev.kill('SIGTERM');
+  const { code, err } = await dev.ended;
+  expect(code).toBe(0);
+  expect(err).toContain(`ROLLCALL_ENDPOINTS=127.0.0.1:${base}`);
+}, 30_000);
+
+test('serve refuses flags that cannot work, saying each problem', async () => {
+  const folder = temporaryFolder();
+  const flags = ['--name', 'r1', '--data', 'd', '--initial-members', 'r2=a:1', '--listen', '::'];
+  const { code, err } = await start(folder, 'serve', ...flags).ended;
+  expect(code).toBe(2);
+  expect(err).toMatch(/--initial-members.*\br1\b/);
+  expect(existsSync(join(folder, 'd'))).toBe(false);
+}, 20_000);
+
+test('a member ends well on SIGTERM, even while it waits for the other founders', async () => {
+  const cluster = await TestCluster.create({ members: 3 });
+  cluster.start('r1');
+  await until(() => existsSync(cluster.member('r1').dataDir), 'r1 writes');
+  expect(await cluster.stop('r1')).toEqual({ code: 0, signal: null });
+}, 20_000);

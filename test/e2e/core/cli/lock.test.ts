@@ -1,0 +1,136 @@
+/**
+ * Goal: of those who run something behind `rollcall lock`, one runs it at a time, and it has ended before the next one
+ * begins, whatever happens to the cluster or to the one that holds. Method: real processes, members that stand still.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describe, expect, it } from 'vitest';
+import { withOneMember } from '../../../support/one-member.js';
+import { stable } from '../../../support/process-output.js';
+import type { Process } from '../../../support/processes.js';
+
+/** Of the session that a lock belongs to. */
+const SESSION_MS = 10_000;
+
+const rig = withOneMember();
+const { processes } = rig;
+
+const said = (process: Process, text: string): Promise<string> =>
+  process.until(({ lines }) => lines.find((line) => line.includes(text)));
+
+/** With `onTerm` the command runs that script at SIGTERM, from the moment in which it says that it holds the lock. */
+const holding = async (name: string, onTerm?: string): Promise<Process> => {
+  const script =
+    onTerm === undefined
+      ? 'echo mine $$; exec sleep 60'
+      : `trap "${onTerm}" TERM; echo mine $$; while :; do sleep 0.1; done`;
+  const process = processes.start('lock', name, '--', 'sh', '-c', script);
+  await said(process, 'mine');
+  return process;
+};
+
+const inLine = async (name: string): Promise<number> =>
+  (await rig.client.list(`/locks/${name}`)).nodes.length;
+
+function isAlive(pid: number): boolean {
+  try {
+    process.kill(pid, 0);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+describe('a command behind a lock', () => {
+  it('waits for the one before it, and ends as it does itself', async () => {
+    const first = await holding('turns', 'date +%s%N; exit 7');
+    const second = processes.start('lock', 'turns', '--', 'date', '+%s%N');
+    await second.until(({ err }) => (err.includes('/locks/turns') ? true : undefined));
+    first.kill('SIGTERM');
+    const [one, other] = [await first.ended, await second.ended];
+    expect([one.code, other.code]).toEqual([7, 0]);
+    expect(BigInt(other.out)).toBeGreaterThan(BigInt(one.out.split('\n')[1]!));
+  }, 40_000);
+
+  it('does not run when it is not had in time: exit code 1, or the one that was asked for', async () => {
+    const holder = await holding('busy');
+    const [now, late] = await Promise.all([
+      processes.run('lock', '-n', 'busy', '--', 'echo', 'never'),
+      processes.run('lock', 'busy', '--timeout', '1', '-E', '99', '--', 'echo', 'never'),
+    ]);
+    expect([now.code, late.code, now.out + late.out]).toEqual([1, 99, '']);
+    expect(stable(late.err).split('\n').at(-1)).toMatchInlineSnapshot(
+      `"error: /locks/busy was not acquired in 1s: another process holds it"`,
+    );
+    holder.kill('SIGTERM');
+    expect((await holder.ended).code).toBe(143);
+  }, 40_000);
+
+  it('has the path and a token that rises, and gives the lock back at once', async () => {
+    const script = 'echo $ROLLCALL_LOCK $ROLLCALL_FENCING_TOKEN';
+    const seen = [];
+    for (let i = 0; i < 2; i++) {
+      const { out } = await processes.run('lock', '/own/place', '--', 'sh', '-c', script);
+      seen.push(out.trim().split(' '));
+    }
+    expect(seen.map(([path]) => path)).toEqual(['/own/place', '/own/place']);
+    expect(Number(seen[1]![1])).toBeGreaterThan(Number(seen[0]![1]));
+  }, 40_000);
+
+  it('leaves the line when it is told to end while it waits', async () => {
+    const holder = await holding('line');
+    const waiting = processes.start('lock', 'line', '--', 'true');
+    await expect.poll(() => inLine('line'), { timeout: 15_000 }).toBe(2);
+    waiting.kill('SIGTERM');
+    await waiting.ended;
+    expect(await inLine('line')).toBe(1);
+    holder.kill('SIGTERM');
+    await holder.ended;
+  }, 40_000);
+
+  it('ends with the process that held the lock for it, before the next one can have it', async () => {
+    const holder = await holding('killed');
+    const pid = Number(holder.lines[0]!.split(' ')[1]);
+    holder.kill('SIGKILL');
+    const next = processes.start('lock', 'killed', '--', 'sh', '-c', `kill -0 ${pid} || echo gone`);
+    expect((await next.ended).out).toBe('gone\n');
+  }, 40_000);
+
+  it('is told to end when the lock was taken away, and says so', async () => {
+    const holder = await holding('taken', 'echo told; exit 0');
+    await rig.client.delete('/locks/taken', { recursive: true });
+    const { code, out, err } = await holder.ended;
+    expect([code, out]).toEqual([123, expect.stringContaining('told')]);
+    expect(stable(err).split('\n').at(-2)).toMatchInlineSnapshot(
+      `"error: the lock /locks/taken may be lost: sh was ended"`,
+    );
+  }, 40_000);
+
+  it('waits for a cluster that answers nobody, and runs once it does', async () => {
+    rig.cluster.signal('r1', 'SIGSTOP');
+    const waiting = processes.start('lock', 'patient', '--', 'echo', 'ran');
+    try {
+      await waiting.until(({ err }) =>
+        /waiting for .*, and for the cluster: .*a member that hangs/.test(err) ? true : undefined,
+      );
+    } finally {
+      rig.cluster.signal('r1', 'SIGCONT');
+    }
+    expect(await waiting.ended).toMatchObject({ code: 0, out: 'ran\n' });
+  }, 60_000);
+
+  it('is told to end, then killed, before a cluster that it cannot hear may give the lock away', async () => {
+    const holder = await holding('deaf', 'echo told');
+    const pid = Number(holder.lines[0]!.split(' ')[1]);
+    rig.cluster.signal('r1', 'SIGSTOP');
+    const since = performance.now();
+    try {
+      await said(holder, 'told');
+      expect(isAlive(pid)).toBe(true);
+      while (isAlive(pid)) await sleep(20);
+      expect(performance.now() - since).toBeLessThan(SESSION_MS);
+      expect((await holder.ended).code).toBe(3);
+    } finally {
+      rig.cluster.signal('r1', 'SIGCONT');
+    }
+  }, 60_000);
+});

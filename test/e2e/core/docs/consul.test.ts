@@ -1,0 +1,29 @@
+/** Goal: each command of docs/consul.md does what the page says. */
+import { execFile } from 'node:child_process';
+import { readFile } from 'node:fs/promises';
+import { promisify } from 'node:util';
+import { expect, onTestFinished, test } from 'vitest';
+import { has } from '../../../support/languages.js';
+import { needs } from '../../../support/needs.js';
+import { ConsulHarness } from '../../../support/doors/consul/asking.js';
+
+const PAGE = new URL('../../../../docs/consul.md', import.meta.url);
+const COMMAND = /^\$ (curl .*)$/gm;
+
+test('the commands of the page register a service, show it and take it off', async (context) => {
+  needs(context, has('curl --version') ? undefined : 'not here: curl');
+  const consul = await ConsulHarness.start();
+  onTestFinished(() => consul.stop());
+  const page = await readFile(PAGE, 'utf8');
+  const answers: string[] = [];
+  for (const [, command] of page.matchAll(COMMAND)) {
+    const line = command!.replace('127.0.0.1:8500', consul.base.replace('http://', ''));
+    const { stdout } = await promisify(execFile)('bash', ['-c', `${line} --fail-with-body`]);
+    answers.push(stdout);
+  }
+  const [registered, found, services, deregistered] = answers;
+  expect([registered, deregistered]).toEqual(['', '']);
+  expect(JSON.parse(found!)).toMatchObject([{ Service: { ID: 'web-1', Port: 8080 } }]);
+  expect(JSON.parse(services!)).toEqual({ web: ['v=1'] });
+  expect((await consul.ask('/v1/health/service/web')).body).toEqual([]);
+});

@@ -1,0 +1,58 @@
+/** Goal: each command of docs/http.md does what the page says, and its list of routes is that of the member. */
+import { execFile } from 'node:child_process';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { expect, onTestFinished, test } from 'vitest';
+import { ROUTES_TEXT } from '../../../../src/doors/http/routes/table.js';
+import { openHttpDoor } from '../../../../src/doors/http/server.js';
+import { has } from '../../../support/languages.js';
+import { needs } from '../../../support/needs.js';
+import { Harness } from '../../../support/doors/grpc/harness.js';
+
+const PAGE = new URL('../../../../docs/http.md', import.meta.url);
+const COMMAND = /^\$ (curl .*)$/gm;
+const LIST = /```text\n(.*?)```/s;
+/** Streams have no end of their own. */
+const SETTINGS = 'max-time = 2\nwrite-out = "\\n%{http_code}"\n';
+const OUT_OF_TIME = 28;
+
+test('the commands of the page answer as it says', { timeout: 60_000 }, async (context) => {
+  needs(context, has('curl --version') ? undefined : 'not here: curl');
+  const harness = await Harness.start({ further: [openHttpDoor] });
+  const home = await mkdtemp(join(tmpdir(), 'rollcall-curl-'));
+  onTestFinished(async () => {
+    await harness.stop();
+    await rm(home, { recursive: true });
+  });
+  await writeFile(join(home, '.curlrc'), SETTINGS);
+  const port = harness.member.doors[1]!.address.split(':')[1]!;
+  const page = await readFile(PAGE, 'utf8');
+  const commands = [...page.matchAll(COMMAND)].map(([, command]) => command!);
+  expect(commands.length).toBeGreaterThan(20);
+  for (const command of commands) {
+    const { answer, status } = await run(command.replaceAll('8657', port), home);
+    expect(status, `${command}\n${answer}`).toBe('200');
+    if (command.includes('watch=true')) expect(answer).toMatch(/^id: .+\nevent: snapshot\ndata: /);
+    else if (command.includes('8657/now')) expect(answer).toMatch(/^\w.*\bdefault\b/);
+    else if (command.includes('text/plain')) expect(answer).toBe('http://127.0.0.1:8081\n');
+    else if (command.endsWith('/limits')) expect(answer).toBe('max=5');
+    else expect(JSON.parse(answer), command).toBeTypeOf('object');
+  }
+});
+
+async function run(command: string, home: string) {
+  const env = { ...process.env, CURL_HOME: home };
+  const { stdout } = await promisify(execFile)('bash', ['-c', command], { env }).catch((error) => {
+    if (error.code === OUT_OF_TIME && command.includes('watch=true')) return error;
+    throw error;
+  });
+  const end = stdout.lastIndexOf('\n');
+  return { answer: stdout.slice(0, end) as string, status: stdout.slice(end + 1) as string };
+}
+
+test('the page has every route', async () => {
+  const [, list] = LIST.exec(await readFile(PAGE, 'utf8'))!;
+  expect(list, 'put this list into docs/http.md').toBe(ROUTES_TEXT);
+});

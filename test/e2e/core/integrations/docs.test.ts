@@ -1,0 +1,71 @@
+/** The programs of `docs/integrations.md`, as a reader would run them, beside a service that answers. */
+import { execFile, spawn } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { createServer, type Server } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+import { freePorts } from '../../../support/ports.js';
+
+const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
+const TEXT = readFileSync(join(ROOT, 'docs', 'integrations.md'), 'utf8');
+const BLOCKS = [...TEXT.matchAll(/^```js\n([\s\S]*?)^```$/gm)].map(([, text]) => text!);
+const run = promisify(execFile);
+
+let folder: string;
+let cluster: TestCluster;
+let server: Server;
+let env: NodeJS.ProcessEnv;
+
+beforeAll(async () => {
+  folder = mkdtempSync(join(tmpdir(), 'rollcall-integrations-'));
+  mkdirSync(join(folder, 'node_modules'));
+  symlinkSync(ROOT, join(folder, 'node_modules', 'rollcall'));
+  for (const name of ['undici', 'fastify']) {
+    symlinkSync(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name));
+  }
+  cluster = await startTestCluster({ members: 1 });
+  env = { ...process.env, ROLLCALL_ENDPOINTS: cluster.endpoints.join() };
+  server = createServer(({ url }, response) => response.end(`orders of ${url}`));
+  await cluster.connect().register('orders', server.listen(0, '127.0.0.1'));
+}, 30_000);
+
+afterAll(async () => {
+  await cluster.close();
+  server.close();
+  rmSync(folder, { recursive: true, force: true });
+});
+
+test.each([
+  ['createDispatcher(', '200 orders of /today\n'],
+  ['createFetch(', '200 orders of /today\n'],
+  ['createAgent(', 'orders of /today'],
+])(
+  '%s calls, and the program ends',
+  async (part, printed) => {
+    const [program, ...more] = BLOCKS.filter((text) => text.includes(part));
+    expect(more).toEqual([]);
+    writeFileSync(join(folder, 'caller.mjs'), program!);
+    const { stdout } = await run(process.execPath, ['caller.mjs'], { cwd: folder, env });
+    expect(stdout).toBe(printed);
+  },
+  30_000,
+);
+
+test('serve( puts an application on the roll, and takes it off when it is told to end', async () => {
+  const [port] = await freePorts(1);
+  const program = BLOCKS.find((text) => text.includes('serve('))!.replace('8080', String(port));
+  writeFileSync(join(folder, 'server.mjs'), program);
+  const child = spawn(process.execPath, ['server.mjs'], { cwd: folder, env });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  const web = cluster.connect().discover('web');
+  const { url } = (await web.ready({ timeoutMs: 20_000 })).pick();
+  expect(await (await fetch(url)).text()).toBe('hello');
+  const ended = new Promise((resolve) => child.once('exit', resolve));
+  child.kill('SIGTERM');
+  expect(await ended).toBe(0);
+  await expect.poll(() => web.instances).toEqual([]);
+}, 40_000);

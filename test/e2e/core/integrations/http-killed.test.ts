@@ -1,0 +1,79 @@
+/** Servers in processes of their own, killed under load, while the roll still says they are UP. */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { createDispatcher, createFetch } from '../../../../src/integrations/http/index.js';
+import { World } from '../../../support/integrations/http/support.js';
+
+const PROGRAM = `
+  const server = require('node:http').createServer((request, response) => {
+    request.resume();
+    setTimeout(() => response.end('ok'), Math.random() * 10);
+  });
+  server.listen(0, '127.0.0.1', () => console.log(server.address().port));
+`;
+
+let world: World;
+const children: ChildProcess[] = [];
+
+beforeEach(async () => {
+  world = await World.start();
+});
+
+afterEach(async () => {
+  for (const child of children.splice(0)) child.kill('SIGKILL');
+  await world[Symbol.asyncDispose]();
+});
+
+async function startChild(name: string): Promise<ChildProcess> {
+  const child = spawn(process.execPath, ['-e', PROGRAM], { stdio: ['ignore', 'pipe', 'inherit'] });
+  children.push(child);
+  const [line] = (await once(child.stdout!, 'data')) as [Buffer];
+  await world.register(name, { port: Number(line.toString()) });
+  return child;
+}
+
+/** `at` once each, of `total` requests, twenty at a time. */
+async function load(
+  ask: () => Promise<unknown>,
+  total: number,
+  acts: Readonly<Record<number, () => void>>,
+): Promise<readonly string[]> {
+  const failures: string[] = [];
+  let begun = 0;
+  const worker = async () => {
+    while (begun < total) {
+      acts[begun++]?.();
+      await ask().catch((error: unknown) => failures.push(String(error)));
+    }
+  };
+  await Promise.all(Array.from({ length: 20 }, worker));
+  return failures;
+}
+
+test('no idempotent request fails when a server is killed', async () => {
+  const doomed = [await startChild('a'), await startChild('b')];
+  await startChild('c');
+  const dispatcher = createDispatcher(world.discovery);
+  const ask = async () => {
+    const request = { origin: 'http://web.rollcall', path: '/', method: 'GET' as const };
+    const { statusCode, body } = await dispatcher.request(request);
+    expect([statusCode, await body.text()]).toEqual([200, 'ok']);
+  };
+  const failures = await load(ask, 1_500, {
+    300: () => doomed[0]!.kill('SIGKILL'),
+    800: () => doomed[1]!.kill('SIGKILL'),
+  });
+  expect(failures).toEqual([]);
+  await dispatcher.close();
+});
+
+test('nor does a fetch', async () => {
+  const doomed = await startChild('a');
+  await startChild('b');
+  const ask = createFetch(world.discovery);
+  const failures = await load(async () => expect(await (await ask('/')).text()).toBe('ok'), 600, {
+    200: () => doomed.kill('SIGKILL'),
+  });
+  expect(failures).toEqual([]);
+});

@@ -1,0 +1,52 @@
+/** Programs that call through what the package plugs into: what they load, and that they end. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { fileURLToPath } from 'node:url';
+import { expect, onTestFinished, test } from 'vitest';
+import { startTestCluster } from '../../../../src/testing/index.js';
+import { startServer as startGrpc } from '../../../support/integrations/grpc/support.js';
+import { startServer as startHttp } from '../../../support/integrations/http/support.js';
+
+function run(name: string, ...args: readonly string[]) {
+  const path = fileURLToPath(new URL(`../../../support/programs/${name}.mjs`, import.meta.url));
+  const child = spawn(process.execPath, [path, ...args], { stdio: ['ignore', 'pipe', 'inherit'] });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  let output = '';
+  child.stdout.setEncoding('utf8').on('data', (text: string) => {
+    output += text;
+  });
+  return { ended: once(child, 'close'), output: () => output };
+}
+
+test('a program that closed its client and its channel ends, whatever else it left open', async () => {
+  const cluster = await startTestCluster({ members: 1 });
+  onTestFinished(() => cluster.close());
+  const [names, web] = await Promise.all([
+    startGrpc('names', { health: 'SERVING' }),
+    startHttp('web'),
+  ]);
+  onTestFinished(() => names[Symbol.asyncDispose]());
+  onTestFinished(() => web[Symbol.asyncDispose]());
+  const roll = cluster.connect();
+  for (const { name, port } of [names, web])
+    await roll.register(name, { address: '127.0.0.1', port });
+
+  const { ended, output } = run('calls', cluster.endpoints.join());
+  expect(await ended).toEqual([0, null]);
+  expect(output()).toBe('names,web,web,web\n');
+});
+
+test.each([
+  ['integrations/grpc', /\/node_modules\/(undici|express|fastify)\//],
+  ['integrations/http/agent', /\/node_modules\//],
+  ['integrations/http', /\/node_modules\/(?!undici\/)/],
+  ['integrations/metrics', /\/node_modules\//],
+  ['integrations/opentelemetry', /\/node_modules\/(?!@opentelemetry\/api\/)/],
+])('importing %s loads no library that it can do without', async (entry, needless) => {
+  const { ended, output } = run('loads', entry);
+  expect(await ended).toEqual([0, null]);
+  const loaded = output().split('\n');
+  expect(loaded.some((url) => url.includes(`/dist/${entry}/index.js`))).toBe(true);
+  const members = /\/dist\/(client|server|cli|raft|storage|transport|tree)\//;
+  expect(loaded.filter((url) => needless.test(url) || members.test(url))).toEqual([]);
+});

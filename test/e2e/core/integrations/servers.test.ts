@@ -1,0 +1,89 @@
+/** Served servers as processes of their own: how they end, and what they load. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { fileURLToPath } from 'node:url';
+import { expect, onTestFinished, test } from 'vitest';
+import { follow, useStage } from '../../../support/integrations/servers/setup.js';
+
+const stage = useStage();
+
+async function start(service: string, slowMs: number, ...habit: string[]) {
+  const path = fileURLToPath(new URL('../../../support/programs/served-app.mjs', import.meta.url));
+  const args = [path, stage.cluster.endpoints.join(), service, String(slowMs), ...habit];
+  const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  const ended = once(child, 'exit');
+  const [line] = await once(child.stdout.setEncoding('utf8'), 'data');
+  return { child, ended, url: String(line).trim() };
+}
+
+// Ctrl-C reaches what npm started twice: from the terminal, and from npm.
+test.each(['SIGTERM', 'SIGINT'] as const)(
+  '%s, once or twice: it answers what is under way, leaves and ends by itself',
+  async (signal) => {
+    const { child, ended, url } = await start(signal, 600);
+    const told = await follow(stage.client, signal);
+    const arrived = once(child.stdout, 'data');
+    const late = fetch(url).then((response) => response.text());
+    await arrived;
+    child.kill(signal);
+    await new Promise((resolve) => setTimeout(resolve, 50));
+    child.kill(signal);
+    expect(await late).toBe('late');
+    expect(await told()).toEqual(['DRAINING', 'closed']);
+    expect(await ended).toEqual([0, null]);
+  },
+);
+
+test('Ctrl-C once more, later, ends it at once, whatever is under way', async () => {
+  const { child, ended, url } = await start('hurried', 60_000);
+  const arrived = once(child.stdout, 'data');
+  fetch(url).catch(() => undefined);
+  await arrived;
+  child.kill('SIGINT');
+  await new Promise((resolve) => setTimeout(resolve, 1_000));
+  expect(child.signalCode).toBeNull();
+  child.kill('SIGINT');
+  expect(await ended).toEqual([null, 'SIGINT']);
+});
+
+test('what its author left open keeps no process that was told to end', async () => {
+  const { child, ended } = await start('open', 0, 'open');
+  const told = await follow(stage.client, 'open');
+  child.kill('SIGINT');
+  expect(await told()).toEqual(['DRAINING', 'closed']);
+  expect(await ended).toEqual([null, 'SIGINT']);
+});
+
+test('an author who handles the signal, too, decides when the process ends', async () => {
+  const { child, ended } = await start('handles', 0, 'handles');
+  const told = await follow(stage.client, 'handles');
+  child.kill('SIGINT');
+  expect(await told()).toEqual(['DRAINING', 'closed']);
+  expect(await ended).toEqual([7, null]);
+});
+
+test('SIGTERM while the cluster is out of reach: it ends by itself all the same', async () => {
+  const { child, ended } = await start('alone', 0);
+  stage.cluster.pause('r1');
+  onTestFinished(() => stage.cluster.resume('r1'));
+  const startMs = performance.now();
+  child.kill('SIGTERM');
+  expect(await ended).toEqual([0, null]);
+  expect(performance.now() - startMs).toBeLessThan(10_000);
+}, 15_000);
+
+test('importing it loads no framework and nothing of the client', async () => {
+  const path = fileURLToPath(new URL('../../../support/programs/loads.mjs', import.meta.url));
+  const child = spawn(process.execPath, [path, 'integrations/servers']);
+  onTestFinished(() => void child.kill('SIGKILL'));
+  let output = '';
+  child.stdout.setEncoding('utf8').on('data', (text: string) => {
+    output += text;
+  });
+  await once(child, 'close');
+  const loaded = output.split('\n');
+  expect(loaded.some((url) => url.includes('/dist/integrations/servers/serve.js'))).toBe(true);
+  const others = /\/node_modules\/|\/dist\/client\/(?!core\/(log|context)\.js)/;
+  expect(loaded.filter((url) => others.test(url))).toEqual([]);
+});

@@ -1,0 +1,48 @@
+/** Goal: whatever ends a member or a local cluster, it says why and leaves nothing behind. Method: real signals. */
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, expect, it, onTestFinished } from 'vitest';
+import { freePorts } from '../../../support/ports.js';
+import { Process, Processes } from '../../../support/processes.js';
+
+const processes = new Processes();
+afterAll(() => processes.stopAll());
+
+function newFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'rollcall-ends-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  return folder;
+}
+
+it.each(['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGUSR2'] as const)(
+  'a member that is ended by %s ends in order, and its log says so',
+  async (name) => {
+    const [client, peer, http] = await freePorts(3);
+    const member = processes.start(
+      ...['serve', '--name', 'r1', '--data', newFolder(), '--client-port', `${client}`],
+      ...['--initial-members', `r1=127.0.0.1:${peer}`, '--http-port', `${http}`],
+    );
+    await member.until(({ lines }) => lines.find((line) => line.startsWith('ready')));
+    // As npm does with Ctrl-C: it passes on what the terminal has sent already.
+    member.kill(name);
+    member.kill(name);
+    const { code, err } = await member.ended;
+    expect(code).toBe(0);
+    expect(err).toContain(`"cause":"${name}"`);
+  },
+  30_000,
+);
+
+it('a local cluster that is ended by Ctrl-\\ leaves no file and no member', async () => {
+  const folder = newFolder();
+  const [base] = await freePorts(1);
+  const args = ['dev', '--members', '1', '--base-port', String(base)];
+  const dev = new Process(args, { ...process.env, TMPDIR: folder }, { cwd: folder });
+  onTestFinished(() => dev.kill('SIGKILL'));
+  await dev.until(({ lines }) => lines.find((line) => line.startsWith('ready')));
+  expect(existsSync(join(folder, '.rollcall'))).toBe(true);
+  dev.kill('SIGQUIT');
+  expect((await dev.ended).code).toBe(0);
+  expect(existsSync(join(folder, '.rollcall'))).toBe(false);
+}, 40_000);

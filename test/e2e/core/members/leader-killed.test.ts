@@ -1,0 +1,147 @@
+/**
+ * Goal: a leader that dies, hangs or is told to go costs a pause and nothing else. Every write that was
+ * acknowledged is there once, and nobody who lives leaves the roll.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { type Client, connect } from '../../../../src/client/index.js';
+import { TestCluster } from '../../../support/cluster.js';
+import { figure, progress, scaled, seconds, summary, until } from '../../../support/drill.js';
+import { LiveRoll } from '../../../support/live-roll.js';
+import { WriteLoad } from '../../../support/write-load.js';
+
+const REGISTRARS = 6;
+const NONE = { lost: [], twice: [], unwanted: [] };
+/** What correctness needs: well within the sessions' 10 s. The figures say how fast it really is. */
+const GAP_MS_MAX = 8_000;
+/** After a blow, before anything else disturbs the measurement. */
+const AFTERMATH_MS = scaled(700, 2_000);
+const REST_MS = scaled(300, 2_000);
+const HANG_MS = scaled(3_000, 5_000);
+
+let cluster: TestCluster;
+let client: Client;
+let roll: LiveRoll;
+const closings: (() => Promise<void>)[] = [];
+
+/** One cluster for all blows: it must be none the worse for the ones before. */
+beforeAll(async () => {
+  const onEnd = (close: () => Promise<void>) => void closings.push(close);
+  cluster = await TestCluster.start({ onEnd });
+  const { endpoints } = cluster;
+  client = connect(endpoints);
+  onEnd(() => client.close());
+  roll = await LiveRoll.start({ endpoints, clients: REGISTRARS, onEnd });
+  await until(() => roll.size === REGISTRARS, 'the watcher sees everyone');
+}, 60_000);
+
+afterAll(async () => {
+  for (const close of closings.reverse()) await close();
+});
+
+async function startLoad(parent: string): Promise<WriteLoad> {
+  const load = await WriteLoad.start(client, { parent });
+  onTestFinished(() => load.stop());
+  await sleep(REST_MS);
+  return load;
+}
+
+async function check(load: WriteLoad): Promise<void> {
+  await load.stop();
+  expect(await load.compare()).toEqual(NONE);
+  expect(load.failures).toEqual([]);
+  expect(load.count).toBeGreaterThan(100);
+  expect(roll.leaves).toEqual([]);
+  expect(roll.upsets).toEqual([]);
+  expect(roll.size).toBe(REGISTRARS);
+}
+
+/** The longest pause between two acknowledgements around a blow. */
+async function gapAround(load: WriteLoad, blow: () => Promise<unknown>): Promise<number> {
+  const startMs = performance.now();
+  const count = load.count;
+  await blow();
+  await sleep(AFTERMATH_MS);
+  await until(() => load.count > count, 'writes are acknowledged again', 15_000);
+  return load.longestGapMs(startMs, performance.now());
+}
+
+test('leaders killed under load: no write lost or doubled, nobody leaves', async () => {
+  const load = await startLoad('/load-killed');
+  const gaps: number[] = [];
+  for (let i = 0; i < scaled(1, 10); i++) {
+    const leader = await cluster.untilLeader();
+    const gapMs = await gapAround(load, () => cluster.kill(leader));
+    gaps.push(gapMs);
+    progress(`kill ${i + 1} of ${leader}: ${seconds(gapMs)} without an acknowledgement`);
+    cluster.start(leader);
+    await cluster.untilReady(leader);
+    await sleep(REST_MS);
+  }
+  const longestMs = load.longestGapMs(0, performance.now());
+  await check(load);
+  figure('writes acknowledged, 200 a second', load.count);
+  figure(`longest gap per kill -9 of the leader (${gaps.length})`, summary(gaps));
+  figure('longest gap of all, restarts included', seconds(longestMs));
+  expect(Math.max(...gaps)).toBeLessThan(GAP_MS_MAX);
+}, 240_000);
+
+test('a leader that hangs: no write lost or doubled, no session ends, nothing stale when it wakes', async () => {
+  const load = await startLoad('/load-hung');
+  await client.create('/hung', '');
+  const gaps: number[] = [];
+  const answers: string[] = [];
+  for (let i = 0; i < scaled(1, 5); i++) {
+    const leader = await cluster.untilLeader();
+    const gapMs = await gapAround(load, async () => {
+      answers.push(await hang(leader, `written while it hung, ${i}`));
+    });
+    gaps.push(gapMs);
+    progress(`${leader} hung for ${HANG_MS} ms: ${seconds(gapMs)} without an acknowledgement`);
+    await cluster.untilReady(leader);
+    await sleep(REST_MS);
+  }
+  await check(load);
+  figure(`longest gap per leader hung for ${seconds(HANG_MS)} (${gaps.length})`, summary(gaps));
+  figure('  reads that it was asked while it hung, and answered', answers.join(', '));
+  expect(Math.max(...gaps)).toBeLessThan(GAP_MS_MAX);
+}, 120_000);
+
+/** How a read ended that the leader found waiting when it woke: what others had acknowledged, or not at all. */
+async function hang(leader: string, text: string): Promise<string> {
+  const pinned = connect(cluster.member(leader).clientAddress, { learnMembers: false });
+  onTestFinished(() => pinned.close());
+  await pinned.get('/hung');
+  cluster.signal(leader, 'SIGSTOP');
+  await sleep(HANG_MS - 500);
+  await client.set('/hung', text, { timeoutMs: 20_000 });
+  const asked = pinned.get('/hung', { timeoutMs: 10_000 });
+  await sleep(500);
+  cluster.signal(leader, 'SIGCONT');
+  const seen = await asked.then(
+    (node) => Buffer.from(node!.data).toString(),
+    (error: unknown) => error,
+  );
+  if (seen instanceof Error) return `failed: ${seen.message}`;
+  expect(seen).toBe(text);
+  return 'current';
+}
+
+test('a leader told to go hands over, ends with code 0, and no write fails', async () => {
+  const load = await startLoad('/load-told');
+  const gaps: number[] = [];
+  for (let i = 0; i < scaled(1, 5); i++) {
+    const leader = await cluster.untilLeader();
+    const gapMs = await gapAround(load, async () => {
+      expect(await cluster.stop(leader)).toEqual({ code: 0, signal: null });
+    });
+    gaps.push(gapMs);
+    progress(`${leader} told to go: ${seconds(gapMs)} without an acknowledgement`);
+    cluster.start(leader);
+    await cluster.untilReady(leader);
+    await sleep(REST_MS);
+  }
+  await check(load);
+  figure(`longest gap per SIGTERM of the leader (${gaps.length})`, summary(gaps));
+  expect(Math.max(...gaps)).toBeLessThan(GAP_MS_MAX);
+}, 120_000);

@@ -1,0 +1,39 @@
+/** Goal: clients that come by the thousand while a member is busy are connected, not told to try later. */
+import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { expect, onTestFinished, test } from 'vitest';
+import { listenForClients } from '../../../../src/doors/listening.js';
+import { memberWith } from '../../../support/doors/member.js';
+
+const CLIENTS = 1_000;
+
+/** How many of them the system has let in, when all are or too long after the first. */
+const CONNECT = `
+  const [port, clients] = process.argv.slice(1).map(Number);
+  let connected = 0;
+  const end = () => { console.log(connected); process.exit(); };
+  for (let i = 0; i < clients; i++)
+    require('net').connect(port, '127.0.0.1', () => { if (++connected === clients) end(); });
+  setTimeout(end, 5_000);
+`;
+
+function roomOfSystem(): number {
+  try {
+    return Number(readFileSync('/proc/sys/net/core/somaxconn', 'utf8'));
+  } catch {
+    return 0;
+  }
+}
+
+test('a thousand clients are connected while the member is busy with something else', async (context) => {
+  if (roomOfSystem() < CLIENTS) return context.skip('this system lets fewer connections wait');
+  const listening = await listenForClients(memberWith({}), {
+    name: 'client',
+    welcome: ({ socket }) => void socket.on('error', () => undefined).destroy(),
+  });
+  onTestFinished(() => listening.close());
+  const port = listening.address.slice(listening.address.lastIndexOf(':') + 1);
+  // Nothing else happens in this process meanwhile.
+  const { stdout } = spawnSync(process.execPath, ['-e', CONNECT, port, String(CLIENTS)]);
+  expect(Number(stdout)).toBe(CLIENTS);
+});

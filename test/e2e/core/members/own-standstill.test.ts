@@ -1,0 +1,130 @@
+/**
+ * Goal: a member that stood still itself does not take the others for silent. Method: real processes that answer at once, while
+ * this one sleeps past its own patience.
+ */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { connect, createServer, type Server, type Socket } from 'node:net';
+import { expect, onTestFinished, test } from 'vitest';
+import { PEER_PROTOCOL_VERSION } from '../../../../src/codec/peer.js';
+import { AcceptedLink } from '../../../../src/transport/link/accepted.js';
+import { encodeFrame, PREFACE } from '../../../../src/transport/link/frame.js';
+import { DialedLink } from '../../../../src/transport/link/peer-link.js';
+import { Conversation } from '../../../../src/transport/proof/prover.js';
+import { firstHistory } from '../../../../src/types/history.js';
+import type { PeerHello } from '../../../../src/types/peer.js';
+import { CLUSTER, memberId } from '../../../support/contract/transport.js';
+import { helloFrame } from '../../../support/raw-link.js';
+
+const history = firstHistory(CLUSTER);
+const helloOf = (name: string): PeerHello => {
+  return {
+    history,
+    memberId: memberId(name),
+    name,
+    protocolVersion: PEER_PROTOCOL_VERSION,
+    proof: '',
+  };
+};
+const PEER_HELLO = Buffer.concat([PREFACE, helloFrame(helloOf('b'))]);
+
+/** At each connection it says the first bytes, and the second whenever it is told something. */
+const SPEAKER = `
+const [port, first, answer] = process.argv.slice(1);
+const speak = (socket) => {
+  socket.on('error', () => process.exit());
+  socket.write(Buffer.from(first, 'hex'));
+  socket.on('data', () => socket.write(Buffer.from(answer, 'hex')));
+};
+const net = require('node:net');
+if (port !== '0') speak(net.connect(Number(port), '127.0.0.1'));
+else {
+  const server = net.createServer(speak);
+  server.listen(0, '127.0.0.1', () => console.log(server.address().port));
+}`;
+
+function speaker(port: number, first: Buffer, answer: Buffer = Buffer.alloc(0)): ChildProcess {
+  const words = [String(port), first.toString('hex'), answer.toString('hex')];
+  const child = spawn(process.execPath, ['-e', SPEAKER, ...words], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  return child;
+}
+
+/** A connection from another process, which says that and then answers with a pong. */
+async function caller(first: Buffer): Promise<Socket> {
+  const server: Server = createServer({ pauseOnConnect: true }).listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  speaker((server.address() as { port: number }).port, first, encodeFrame('pong'));
+  const [socket] = (await once(server, 'connection')) as [Socket];
+  onTestFinished(() => void socket.destroy());
+  return socket;
+}
+
+function accept(socket: Socket) {
+  const seen = { greeted: false, ended: false };
+  const link = new AcceptedLink({
+    ...{ socket, proven: undefined, hello: () => helloOf('a') },
+    events: {
+      holder: () => undefined,
+      nameOf: () => undefined,
+      isProven: () => false,
+      greeted: () => {
+        seen.greeted = true;
+      },
+      messages: () => {},
+      refused: () => {},
+      ended: () => {
+        seen.ended = true;
+      },
+    },
+  });
+  return { link, seen };
+}
+
+/** Nothing of this process goes on meanwhile. */
+function standStill(ms: number): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+}
+
+test('a process that answers is alive, though this one stood still for longer than it waits', async () => {
+  const { link, seen } = accept(await caller(PEER_HELLO));
+  await expect.poll(() => seen.greeted).toBe(true);
+  const isAlive = link.isAlive();
+  standStill(700);
+  expect(await isAlive).toBe(true);
+});
+
+test('a hello that came while this process stood still has come in time, whoever dialed', async () => {
+  const { seen } = accept(await caller(PEER_HELLO));
+  standStill(2_200);
+  await expect.poll(() => seen.greeted || seen.ended).toBe(true);
+  expect(seen).toEqual({ greeted: true, ended: false });
+
+  const [line] = (await once(speaker(0, PEER_HELLO).stdout!, 'data')) as [Buffer];
+  const socket = connect(Number(line.toString()), '127.0.0.1');
+  await once(socket, 'connect');
+  const said: string[] = [];
+  const link = new DialedLink({
+    ...{ socket, proven: undefined, hello: helloOf('a') },
+    peer: { id: memberId('b'), name: 'b', peerAddress: '' },
+    events: {
+      met: () => {},
+      up: () => said.push('up'),
+      messages: () => {},
+      ended: ({ reason }) => said.push(reason),
+    },
+  });
+  onTestFinished(() => link.close());
+  standStill(1_200);
+  await expect.poll(() => said).toEqual(['up']);
+});
+
+test('so has a proof', async () => {
+  const talk = new Conversation(await caller(Buffer.concat([PREFACE, encodeFrame('proof')])), 300);
+  standStill(500);
+  expect((await talk.hear()).kind).toBe('proof');
+  talk.leave();
+});

@@ -1,0 +1,96 @@
+/**
+ * Goal: the short way to clients that are known by name works as it is typed: a CA, a member with its folder of certificates,
+ * a client with its own; and who comes without them is told what is missing.
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { TestCluster } from '../../../support/cluster.js';
+import { stable } from '../../../support/process-output.js';
+import { Processes } from '../../../support/processes.js';
+
+/** Several commands, one after the other. */
+const TIMEOUT_MS = 60_000;
+
+const processes = new Processes();
+let cluster: TestCluster;
+let closeCluster: () => Promise<void>;
+let certs: string;
+let known: readonly string[];
+
+beforeAll(async () => {
+  certs = join(mkdtempSync(join(tmpdir(), 'rollcall-certs-')), 'certs');
+  await processes.run('cert', 'init', '--dir', certs);
+  await processes.run('cert', 'member', 'r1', '--dir', certs);
+  await processes.run('cert', 'client', 'web', '--dir', certs);
+  cluster = await TestCluster.start({
+    members: 1,
+    flags: ['--tls-dir', certs],
+    onEnd: (close) => (closeCluster = close),
+  });
+  processes.endpoints = cluster.endpoints;
+  const file = (name: string) => join(certs, name);
+  known = ['--ca', file('ca.crt'), '--cert', file('web.crt'), '--key', file('web.key')];
+}, 60_000);
+
+afterAll(async () => {
+  await processes.stopAll();
+  await closeCluster();
+  rmSync(dirname(certs), { recursive: true });
+});
+
+test(
+  'commands show who they are, and access lists know them by that',
+  async () => {
+    expect(await processes.run(...known, 'status')).toMatchObject({ code: 0, err: '' });
+    await processes.run(...known, 'tree', 'create', '/of-web', 'x');
+    const closed = await processes.run(
+      ...known,
+      'tree',
+      'acl',
+      '/of-web',
+      '--set',
+      'cert:web:cdrwa',
+    );
+    expect(closed).toMatchObject({ code: 0, err: '' });
+    expect((await processes.run(...known, 'tree', 'get', '/of-web')).out).toContain('x');
+    const ca = known.slice(0, 2);
+    expect((await processes.run('tree', 'get', '/of-web', ...ca)).err).toContain('DENIED');
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  'programs that a command starts are known as it is',
+  async () => {
+    const child = ['lock', 'job', ...known, '--', 'sh', '-c', 'echo "$ROLLCALL_CERT"'];
+    expect((await processes.run(...child)).out).toBe(`${known[3]}\n`);
+  },
+  TIMEOUT_MS,
+);
+
+test('a backup comes over TLS as well', async () => {
+  const saved = await processes.run(...known, 'backup', 'save', join(certs, 'roll.backup'));
+  expect(saved).toMatchObject({ code: 0 });
+});
+
+test('who comes without TLS is told what is missing', async () => {
+  const { code, err } = await processes.run('status');
+  expect(code).toBe(1);
+  expect(stable(err)).toMatchInlineSnapshot(`
+    "error: UNAUTHENTICATED: this member speaks TLS only: give the client the CA of the cluster, as in ROLLCALL_CA=ca.crt
+      remedy: name the file of the CA with --ca, or in ROLLCALL_CA"
+  `);
+});
+
+test('who trusts another CA is told so', async () => {
+  const other = join(certs, 'other');
+  await processes.run('cert', 'init', '--dir', other);
+  const { code, err } = await processes.run('--ca', join(other, 'ca.crt'), 'status');
+  expect(code).toBe(3);
+  expect(stable(err)).toMatchInlineSnapshot(`
+    "error: UNAVAILABLE: no member answers: 127.0.0.1:<port>: the certificate of this member is signed by a CA that is not trusted here: name the file of that CA; where it is named, an intermediate certificate is missing at the member
+      remedy: name the CA of this cluster with --ca or ROLLCALL_CA, and look at what its files say with \`rollcall cert show\`"
+  `);
+});

@@ -1,0 +1,92 @@
+/** Every block of `docs/balancing.md` is run as a reader would run it, beside a server that answers. */
+import { execFile } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { createServer, type Server } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+import { MAIN } from '../../../support/cluster.js';
+
+const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
+const TEXT = readFileSync(join(ROOT, 'docs', 'balancing.md'), 'utf8');
+const SECTIONS = TEXT.split(/^#+ /m).slice(1);
+const BLOCKS = SECTIONS.flatMap((section) => {
+  const title = section.split('\n', 1)[0]!;
+  return [...section.matchAll(/^```(\w*)\n([\s\S]*?)^```$/gm)].map(([, language, text]) => ({
+    title,
+    language: language!,
+    text: text!,
+  }));
+});
+const run = promisify(execFile);
+
+let folder: string;
+let cluster: TestCluster;
+let server: Server;
+
+beforeAll(async () => {
+  folder = mkdtempSync(join(tmpdir(), 'rollcall-balancing-'));
+  mkdirSync(join(folder, 'node_modules'));
+  symlinkSync(ROOT, join(folder, 'node_modules', 'rollcall'));
+  const library = join('node_modules', 'prom-client');
+  symlinkSync(join(ROOT, library), join(folder, library));
+  cluster = await startTestCluster({ members: 1 });
+  server = createServer((_, response) => response.end('hello from web'));
+  await cluster.connect().register('web', server.listen(0, '127.0.0.1'), { id: 'w1' });
+}, 30_000);
+
+afterAll(async () => {
+  await cluster.close();
+  server.close();
+  rmSync(folder, { recursive: true, force: true });
+});
+
+async function output(...args: readonly string[]): Promise<string> {
+  const env = { ...process.env, ROLLCALL_ENDPOINTS: cluster.endpoints.join(), NO_COLOR: '1' };
+  const { stdout } = await run(process.execPath, [...args], { cwd: folder, env });
+  return stdout;
+}
+
+test('every block is of a kind that is run here', () => {
+  const kinds = BLOCKS.map(({ language }) => language);
+  expect([...new Set(kinds)].sort()).toEqual(['js', 'sh']);
+});
+
+const ofKind = (kind: string) => BLOCKS.filter(({ language }) => language === kind);
+
+test.each(ofKind('sh'))(
+  'the commands of $title are heeded',
+  async ({ text }) => {
+    for (const line of text.trim().split('\n')) {
+      const [command, ...args] = line.split(' ');
+      expect(command).toBe('rollcall');
+      await output(MAIN, ...args);
+    }
+    const { settings } = await cluster.connect().discover('web').ready();
+    expect(settings).toMatchObject({
+      policy: 'p2c-ewma',
+      fields: { 'breaker.openMs': '1000', panicPercent: '30' },
+    });
+  },
+  30_000,
+);
+
+/** By what only that program has, and what it prints. */
+const PRINTS = [
+  ['isPanic', /^LIVE p2c(-ewma)? calm\nw1 UP CLOSED 0 0 false 1\n$/],
+  ['instrument(', /^rollcall_client_requests_total\{service="web",result="ok"\} 1\n$/],
+  ['', /^hello from web\n$/],
+] as const;
+
+test.each(ofKind('js'))(
+  'the program of $title does what it says, and ends',
+  async ({ text }) => {
+    const [, printed] = PRINTS.find(([part]) => text.includes(part))!;
+    writeFileSync(join(folder, 'program.mjs'), text);
+    expect(await output('program.mjs')).toMatch(printed);
+  },
+  30_000,
+);

@@ -1,0 +1,75 @@
+/** Nobody connects for a client that is closed: who was refused does not try again, and an attempt under way ends. */
+import { once } from 'node:events';
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Client, credentials, status } from '@grpc/grpc-js';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { closeClient, openClient } from '../../../../src/rpc/own-client.js';
+import { deafPort } from '../../../support/deaf-port.js';
+import { PATIENCE_MS } from '../../../support/patience.js';
+import { freePorts } from '../../../support/ports.js';
+
+const PAUSE_MS = 300;
+
+/** Resolves when its first call has failed. */
+async function refusedClient(port: number): Promise<Client> {
+  const options = { 'grpc.initial_reconnect_backoff_ms': PAUSE_MS };
+  const client = openClient(`ipv4:127.0.0.1:${port}`, credentials.createInsecure(), options);
+  const bytes = (message: Buffer) => message;
+  const code = await new Promise((resolve) => {
+    client.makeUnaryRequest('/a/b', bytes, bytes, Buffer.of(), (error) => resolve(error?.code));
+  });
+  expect(code).toBe(status.UNAVAILABLE);
+  return client;
+}
+
+async function listen(port: number): Promise<Server> {
+  const server = createServer((socket) => void socket.on('error', () => {})).listen(port);
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  return server;
+}
+
+test('a client that is open connects after the pause', async () => {
+  const [port] = await freePorts(1);
+  const client = await refusedClient(port!);
+  const server = await listen(port!);
+  await once(server, 'connection');
+  closeClient(client);
+});
+
+test('one that was closed does not', async () => {
+  const [port] = await freePorts(1);
+  closeClient(await refusedClient(port!));
+  const server = await listen(port!);
+  let connections = 0;
+  server.on('connection', () => connections++);
+  await sleep(5 * PAUSE_MS);
+  expect(connections).toBe(0);
+});
+
+test('a server that says nothing to TLS is left when the client is closed', async () => {
+  const server = await listen(0);
+  const accepted = once(server, 'connection') as Promise<[Socket]>;
+  const client = openClient(
+    `ipv4:127.0.0.1:${(server.address() as AddressInfo).port}`,
+    credentials.createSsl(),
+  );
+  client.getChannel().getConnectivityState(true);
+  const [socket] = await accepted;
+  socket.resume();
+  const left = once(socket, 'close');
+  closeClient(client);
+  await left;
+});
+
+test('one that takes no connection, as on a dead machine, is dialled no longer', async () => {
+  const port = await deafPort();
+  const dials = () => process.getActiveResourcesInfo().filter((name) => name === 'TCPSocketWrap');
+  const others = dials().length;
+  const client = openClient(`ipv4:127.0.0.1:${port}`, credentials.createInsecure());
+  client.getChannel().getConnectivityState(true);
+  await vi.waitFor(() => expect(dials()).toHaveLength(others + 1), PATIENCE_MS);
+  closeClient(client);
+  await vi.waitFor(() => expect(dials()).toHaveLength(others), PATIENCE_MS);
+});

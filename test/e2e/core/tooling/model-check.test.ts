@@ -1,0 +1,82 @@
+/** The search itself: that it goes through all of a small world, and that it finds bugs by the shortest way. */
+import { spawnSync } from 'node:child_process';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import {
+  applyPatch,
+  compile,
+  copyBuild,
+  discard,
+  openFields,
+  programOf,
+} from '../../../tools/builds.mjs';
+import type { Findings } from '../../../support/raft/worlds/search.js';
+
+const builds: string[] = [];
+let compiled = '';
+
+beforeAll(() => {
+  compiled = compile('test/support/raft/worlds/tsconfig.json', 'rollcall-worlds');
+});
+
+afterAll(() => {
+  for (const build of builds) discard(build);
+});
+
+interface Patch {
+  readonly name: string;
+  readonly file: string;
+  readonly find: string;
+  readonly replace: string;
+}
+
+function search(world: string, patch?: Patch): Findings {
+  const build = copyBuild(compiled, `rollcall-worlds-test-${builds.length}`);
+  builds.push(build);
+  if (patch !== undefined) applyPatch(build, patch);
+  openFields(build, 'src/raft');
+  const wish = JSON.stringify({ world, json: true });
+  const { stdout } = spawnSync(process.execPath, [programOf(build, 'worlds.js'), wish]);
+  return JSON.parse(String(stdout));
+}
+
+describe('an exhaustive search', { timeout: 60_000 }, () => {
+  it('goes through every order of events of a small world, and breaks no invariant', () => {
+    const { states, transitions, isComplete, problems } = search('two terms');
+    expect(problems).toEqual([]);
+    expect(isComplete).toBe(true);
+    expect(states).toBeGreaterThan(14_000);
+    expect(transitions).toBeGreaterThan(70_000);
+  });
+
+  it('finds a leader that counts entries before they are on its disk, by the shortest way', () => {
+    const { problems, trace } = search('slow leader', {
+      name: 'the leader counts its memory',
+      file: 'src/raft/leader.js',
+      find: 'own: unstable.durableIndex,',
+      replace: 'own: log.lastIndex,',
+    });
+    expect(problems[0]).toBe('I7: entry 1 is committed, and not on the disks of a quorum');
+    expect(trace).toEqual([
+      'a runs out of patience  ⇒ a: preCandidate in term 0',
+      'a→b voteRequest term=1 last=0@0 pre',
+      'b→a voteResponse term=1 granted pre  ⇒ a: candidate in term 1',
+      'a→b voteRequest term=1 last=0@0  ⇒ b: follower in term 1',
+      'b→a voteResponse term=1 granted  ⇒ a: leader in term 1',
+      'a→b append term=1 prev=0@0 commit=0 round=1 [1@1:noop]  ⇒ b: disk [1:noop:]',
+      'b→a appendResponse term=1 accepted=1 round=1  ⇒ a: commit 1',
+    ]);
+  });
+
+  it('finds an old append that cuts entries which came after it', () => {
+    const { problems, trace } = search('slow leader', {
+      name: 'an append cuts without a conflict',
+      file: 'src/raft/follower.js',
+      find: 'const from = state.log.firstDifference(runs);',
+      replace: 'const from = runs[0]?.first;',
+    });
+    expect(problems[0]).toBe('I7: entry 2 is committed, and not on the disks of a quorum');
+    expect(trace.at(-1)).toBe(
+      'a→b append term=1 prev=0@0 commit=0 round=1 [1@1:noop]  ⇒ b: disk [1:noop:]',
+    );
+  });
+});

@@ -1,0 +1,48 @@
+/** Goal: `npm test -- --node VERSION` runs everything on that Node.js, or nothing. */
+import { execFile } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { expect, onTestFinished, test } from 'vitest';
+
+const run = promisify(execFile);
+const SCRIPT = fileURLToPath(new URL('../../../../scripts/test.mjs', import.meta.url));
+
+test('programs that a test starts by name run on the Node that runs the test', async () => {
+  const { stdout } = await run('node', ['--version']);
+  expect(stdout.trim()).toBe(process.version);
+});
+
+test('where that Node cannot be had it fails and says so: no other takes the place', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'rollcall-node-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const asked = () =>
+    run(process.execPath, [SCRIPT, '--node', '19.0.97'], { env: { ...process.env, PATH: folder } });
+  const said = (text: string) => ({ code: 1, stdout: '', stderr: expect.stringContaining(text) });
+  await expect(asked()).rejects.toMatchObject(said('micromamba, which is not there: install that'));
+  const refusing = '#!/bin/sh\necho "no package nodejs" >&2; exit 1\n';
+  writeFileSync(join(folder, 'micromamba'), refusing, { mode: 0o755 });
+  await expect(asked()).rejects.toMatchObject(said('no package nodejs'));
+});
+
+test('a program is taken by its path, and must be a Node', async () => {
+  // The Node that is asked for gets the rest of the line, and refuses it.
+  const line = ['--node', process.execPath, '--node', 'latest'];
+  const own = `node   ${process.versions.node}\ntest: --node needs a version`;
+  await expect(run(process.execPath, [SCRIPT, ...line])).rejects.toMatchObject({
+    stderr: expect.stringContaining(own),
+  });
+  await expect(run(process.execPath, [SCRIPT, '--node=/bin/true'])).rejects.toMatchObject({
+    stderr: expect.stringContaining('/bin/true is no Node.js'),
+  });
+});
+
+test('what is no version and no path is refused', async () => {
+  for (const args of [['--node'], ['--node', 'latest'], ['--node=24x']])
+    await expect(run(process.execPath, [SCRIPT, ...args])).rejects.toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('--node needs a version such as 24'),
+    });
+});

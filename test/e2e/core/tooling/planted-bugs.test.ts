@@ -1,0 +1,67 @@
+/** The list of planted bugs fits the code as it is: `node test/tools/planted-bugs.mjs` proves that each is found. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { parseSync } from 'rolldown/utils';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { WORLDS } from '../../../support/raft/worlds/published.js';
+import { compile } from '../../../tools/builds.mjs';
+
+interface Plant {
+  readonly name: string;
+  readonly rule: string;
+  readonly bug: string;
+  /** Seeds of the simulator that must be enough, or the small world of the raft core that shows it. */
+  readonly seedsMax?: number;
+  readonly world?: string;
+  readonly edits: readonly {
+    readonly file: string;
+    readonly find: string;
+    readonly replace: string;
+  }[];
+}
+
+const tables = readdirSync(import.meta.dirname).filter((name) => name.endsWith('.json'));
+const plants = tables.flatMap(
+  (name) => JSON.parse(readFileSync(join(import.meta.dirname, name), 'utf8')) as Plant[],
+);
+
+describe('each planted bug', () => {
+  let build = '';
+
+  beforeAll(() => {
+    build = compile('test/sim/tsconfig.json', 'rollcall-sim');
+  }, 120_000);
+
+  it.each(plants)('$name changes one place of the code, and changes it', ({ edits }) => {
+    for (const { file, find, replace } of edits) {
+      expect(readFileSync(join(build, file), 'utf8').split(find)).toHaveLength(2);
+      expect(replace).not.toBe(find);
+    }
+  });
+
+  it('leaves code that can be loaded: a syntax error would pass for a broken promise', () => {
+    const problems = plants.flatMap(({ name, edits }) =>
+      [...new Set(edits.map(({ file }) => file))].flatMap((file) => {
+        const edited = edits
+          .filter((edit) => edit.file === file)
+          .reduce(
+            (text, { find, replace }) => text.replace(find, () => replace),
+            readFileSync(join(build, file), 'utf8'),
+          );
+        const { errors } = parseSync(file, edited, { showSemanticErrors: true });
+        return errors.map(({ message }) => `${name}: ${message}`);
+      }),
+    );
+    expect(problems).toEqual([]);
+  });
+
+  it('has a name of its own, a rule, and a place to be found', () => {
+    expect(new Set(plants.map(({ name }) => name)).size).toBe(plants.length);
+    expect(plants.length).toBeGreaterThanOrEqual(30);
+    for (const { rule, bug, seedsMax, world } of plants) {
+      expect(rule && bug).not.toBe('');
+      if (world === undefined) expect(seedsMax).toBeGreaterThan(0);
+      else expect(WORLDS.map(({ name }) => name)).toContain(world);
+    }
+  });
+});

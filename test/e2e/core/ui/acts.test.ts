@@ -1,0 +1,152 @@
+/** What people do on the page: each act asked for, with its consequence and reason, and undone. */
+import { expect, test } from 'vitest';
+import { accessProblems, NARROW, overhang } from '../../../support/browser.js';
+import { pageRig } from '../../../support/page-rig.js';
+
+const rig = pageRig();
+
+/** A time zone in which it is about noon now: a drain of an hour ends there today, whenever the test runs. */
+function atNoon(): { readonly timezoneId: string } {
+  const behind = new Date().getUTCHours() - 12;
+  return { timezoneId: `Etc/GMT${behind < 0 ? '' : '+'}${behind}` };
+}
+
+test('a server is drained with a reason, and given back, by the keyboard alone', async () => {
+  const { client, open } = rig();
+  for (const id of ['a', 'b']) await client.register('web', { port: 80 }, { id });
+  const { page, complaints } = await open('now', atNoon());
+  await page.getByText('has what it needs').waitFor();
+  await page.keyboard.press('/');
+  await page.keyboard.type('web');
+  await page.locator('.found a', { hasText: 'web' }).focus();
+  await page.keyboard.press('Enter');
+  const drain = page.getByRole('button', { name: 'Drain a' });
+  await drain.focus();
+  await page.keyboard.press('Enter');
+  const question = page.getByRole('dialog');
+  await question.getByText('1 instance of web stays UP').waitFor();
+  expect(await question.innerText()).toContain('rollcall drain web/a --for 1h');
+  expect(await accessProblems(page)).toEqual([]);
+  // Without a reason nothing happens.
+  await page.keyboard.press('Enter');
+  expect(await question.isVisible()).toBe(true);
+  await page.keyboard.type('new disk');
+  await page.keyboard.press('Enter');
+  await page.getByText(/web\/a is drained until \d\d:\d\d\./).waitFor();
+  await page.locator('tr.is-DRAINING', { hasText: 'a' }).waitFor();
+  await page.getByRole('button', { name: 'Undo' }).focus();
+  await page.keyboard.press('Enter');
+  await page.locator('tr.is-DRAINING').waitFor({ state: 'detached' });
+  await page.goto(`${rig().address()}#events?kind=people`);
+  await page.getByText('new disk').first().waitFor();
+  expect(complaints).toEqual([]);
+});
+
+test('a drain that ends on another day is told with its day, hour and minute', async () => {
+  const { client, open } = rig();
+  for (const id of ['a', 'b']) await client.register('night', { port: 80 }, { id });
+  const { page } = await open('services/night', atNoon());
+  await page.getByRole('button', { name: 'Drain a' }).click();
+  const question = page.getByRole('dialog');
+  await question.getByRole('combobox').selectOption('24h');
+  await question.getByLabel('Reason').fill('new disk');
+  await question.getByLabel('Reason').press('Enter');
+  const told = await page
+    .getByText(/night\/a is drained until/)
+    .first()
+    .innerText();
+  expect(told).toMatch(/\b\d+ \w+( \d{4})? \d\d:\d\d\b/);
+  await page.getByRole('button', { name: 'Undo' }).click();
+  await page.locator('tr.is-DRAINING').waitFor({ state: 'detached' });
+});
+
+test('the last server of a service is drained only by whoever types its name', async () => {
+  const { client, open } = rig();
+  await client.register('lone', { port: 80 }, { id: 'only' });
+  const { page } = await open('services/lone', { viewport: NARROW });
+  await page.getByRole('button', { name: 'Drain only' }).click();
+  const question = page.getByRole('dialog');
+  await question.getByText('Nobody would serve lone').waitFor();
+  await question.getByLabel('Reason').fill('test');
+  const go = question.getByRole('button', { name: 'Drain the last one' });
+  expect(await go.isDisabled()).toBe(true);
+  await question.getByLabel(/^Type/).fill('lone');
+  expect(await go.isEnabled()).toBe(true);
+  await page.keyboard.press('Escape');
+  await question.waitFor({ state: 'detached' });
+  expect((await client.instances('lone')).instances[0]?.state).toBe('UP');
+});
+
+test('whoever ends a session reads which instances go with it', async () => {
+  const { client, open } = rig();
+  await client.register('ended', { port: 80 }, { id: 'with-it' });
+  const { page } = await open('cluster');
+  await page.getByRole('button', { name: /^End/ }).first().click();
+  await page.getByRole('dialog').getByText('ended/with-it').waitFor();
+  await page.keyboard.press('Escape');
+});
+
+test('what changes meanwhile moves nothing under the hand', async () => {
+  const { client, open } = rig();
+  const ids = Array.from({ length: 30 }, (_, i) => `m${i + 10}`);
+  for (const id of ids) await client.register('crowd', { port: 80 }, { id });
+  const { page } = await open('services/crowd?open=m20');
+  const [first, opened] = [page.locator('tr', { hasText: 'm10' }), page.locator('tr.opened')];
+  await opened.waitFor();
+  await page.getByRole('button', { name: 'Drain m21' }).focus();
+  await page.evaluate('scrollTo(0, 500)');
+  await page.evaluate(
+    `getSelection().selectAllChildren(document.querySelector('tr.opened .facts dd'))`,
+  );
+  const seen = () =>
+    page.evaluate(
+      `[scrollY, String(getSelection()), document.activeElement.innerText, document.querySelector('tr.opened').getBoundingClientRect().top]`,
+    );
+  const before = await seen();
+  // Those that are DOWN come first in a fresh list, and what is new comes between.
+  const changed = ids.slice(0, 5).map((id) => `m0${id}`);
+  for (const id of changed) await client.register('crowd', { port: 80, state: 'DOWN' }, { id });
+  await page.getByRole('button', { name: '5 new' }).waitFor();
+  expect(await seen()).toEqual(before);
+  expect(await first.isVisible()).toBe(true);
+  await page.getByRole('button', { name: '5 new' }).click();
+  await page.locator('tr.is-DOWN').first().waitFor();
+});
+
+test('strangers’ text is text', async () => {
+  const { client, open } = rig();
+  const text = '<img src=x onerror=alert(1)>"\u202e\'';
+  await client.register(
+    'strange',
+    { port: 80, tags: { note: text, ['long'.repeat(30)]: '🦉'.repeat(60) } },
+    { id: 'x' },
+  );
+  // Names too: of a service, of an instance, of who did something and why.
+  const name = '<img src=x onerror=alert(1)>"\'';
+  await client.register(name, { port: 80 }, { id: name });
+  const { httpAddress } = rig().cluster.member('r1');
+  const place = ['services', name, 'instances', name, 'override'].map(encodeURIComponent).join('/');
+  const drained = await fetch(`http://${httpAddress}/api/v1/${place}`, {
+    method: 'PUT',
+    body: JSON.stringify({ action: 'drain', reason: text, who: text }),
+  });
+  expect(drained.status).toBe(200);
+  await client.create('/strange', '');
+  await client.create(`/strange/${encodeURIComponent('<b>')}`, text);
+  const { page, complaints } = await open('services/strange?open=x');
+  page.on('dialog', () => complaints.push('a dialog'));
+  await page.getByText('onerror=alert').waitFor();
+  expect(await overhang(page)).toBe(0);
+  await page.setViewportSize(NARROW);
+  expect(await overhang(page)).toBe(0);
+  await page.goto(`${rig().address()}#values/strange/${encodeURIComponent('%3Cb%3E')}`);
+  await page.getByText('onerror=alert').waitFor();
+  expect(await page.locator('main img').count()).toBe(0);
+  for (const seen of ['now', 'services', `services/${encodeURIComponent(name)}`, 'events']) {
+    await page.goto(`${rig().address()}#${seen}`);
+    await page.locator('main', { hasText: 'onerror=alert' }).waitFor();
+    expect(await page.locator('img').count()).toBe(0);
+    expect(await overhang(page)).toBe(0);
+  }
+  expect(complaints).toEqual([]);
+});

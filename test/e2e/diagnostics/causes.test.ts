@@ -1,0 +1,185 @@
+/**
+ * Goal: whoever is told that something failed is told what helps against what did. Method: each cause of the table is made
+ * true, with real members, certificates and disks, and the command must give its remedy. A cause without a test does not compile.
+ */
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { CAUSES } from '../../../src/cli/errors.js';
+import { accepts } from '../../../src/cli/register/request.js';
+import { connect } from '../../../src/client/index.js';
+import { TestCluster } from '../../support/cluster.js';
+import {
+  CertificateFolder,
+  mint,
+  mintAuthority,
+  mintClientOf,
+  type Pair,
+} from '../../support/credentials.js';
+import { needs } from '../../support/needs.js';
+import { freePorts } from '../../support/ports.js';
+import { stable } from '../../support/process-output.js';
+import { type Ended, Processes } from '../../support/processes.js';
+import { SmallDisk, tmpfsMissing } from '../../support/small-disk.js';
+
+const TIMEOUT_MS = 60_000;
+const DAY_MS = 86_400_000;
+
+interface Certified {
+  readonly hosts?: string[];
+  readonly goodForMs?: number;
+}
+
+/** Without TLS, and rules that nobody enforces. */
+let plain: TestCluster;
+/** With TLS. */
+let secure: TestCluster;
+let authority: Pair;
+const closing: (() => Promise<void>)[] = [];
+const files = new CertificateFolder();
+const processes = new Processes();
+
+beforeAll(async () => {
+  const onEnd = (close: () => Promise<void>) => void closing.push(close);
+  authority = await mintAuthority('demo', 1);
+  await certify(files);
+  const flags = ['--cluster', 'demo', '--tls-dir', files.path];
+  plain = await TestCluster.start({ members: 1, onEnd });
+  secure = await TestCluster.start({ members: 1, flags, onEnd });
+}, TIMEOUT_MS);
+
+afterAll(async () => {
+  await processes.stopAll();
+  for (const close of closing) await close();
+  files[Symbol.dispose]();
+});
+
+const at = ({ endpoints }: TestCluster, ...line: string[]): Promise<Ended> =>
+  processes.run('--endpoints', endpoints.join(), ...line);
+const trusting = (...line: string[]): Promise<Ended> =>
+  at(secure, '--ca', join(files.path, 'ca.crt'), ...line);
+
+/** A member of its own, with such a certificate; asked at once, or when that is over. */
+async function askMemberWith({ hosts, goodForMs }: Certified): Promise<Ended> {
+  using folder = new CertificateFolder();
+  const endsAt = Date.now() + (goodForMs ?? 0);
+  await certify(folder, { hosts, days: (goodForMs ?? DAY_MS) / DAY_MS });
+  const flags = ['--cluster', 'demo', '--tls-dir', folder.path];
+  const cluster = await TestCluster.create({ members: 1, flags });
+  cluster.start('r1');
+  await untilListening(cluster.endpoints[0]!);
+  await sleep(endsAt - Date.now());
+  return await at(cluster, '--ca', join(folder.path, 'ca.crt'), 'services');
+}
+
+async function certify(folder: CertificateFolder, terms?: Parameters<typeof mint>[2]) {
+  const { cert, key } = await mint(authority, 'r1', terms);
+  folder.write('ca.crt', authority.cert);
+  folder.write('r1.crt', cert);
+  folder.write('r1.key', key);
+}
+
+async function untilListening(endpoint: string): Promise<void> {
+  const [host, port] = endpoint.split(':');
+  await expect.poll(() => accepts(host!, Number(port)), { timeout: TIMEOUT_MS }).toBe(true);
+}
+
+/** It ended before anybody could use it. */
+async function endedToken(): Promise<string> {
+  await using client = connect(plain.endpoints);
+  const terms = { roles: ['caller'], ttlMs: 1 };
+  return files.write('token', await client.admin.access.createToken('old', terms));
+}
+
+async function withEndedCertificate(): Promise<Ended> {
+  const { cert, key } = await mintClientOf(authority, 'web', { days: -0.1 });
+  const own = ['--cert', files.write('web.crt', cert), '--key', files.write('web.key', key)];
+  return trusting(...own, 'services');
+}
+
+async function withOtherCa(): Promise<Ended> {
+  const other = files.write('other.crt', (await mintAuthority('demo', 1)).cert);
+  return at(secure, '--ca', other, 'services');
+}
+
+/** While rules are enforced. */
+async function withoutToken(): Promise<Ended> {
+  const made = await trusting('access', 'token', 'create', 'ann', '--role', 'admin');
+  const ann = ['--token-file', files.write('ann', made.out)];
+  expect(await trusting(...ann, 'access', 'mode', 'enforce')).toMatchObject({ code: 0 });
+  const told = await trusting('tree', 'get', '/');
+  await trusting(...ann, 'access', 'mode', 'open');
+  return told;
+}
+
+async function saveOn(prepare: (disk: SmallDisk) => void): Promise<Ended> {
+  const disk = SmallDisk.mount('tmpfs', 1 << 20);
+  prepare(disk);
+  return at(plain, 'backup', 'save', join(disk.path, 'roll.backup'));
+}
+
+const MADE: Readonly<Record<keyof typeof CAUSES, () => Promise<Ended>>> = {
+  unknownRule: () => at(plain, 'access', 'token', 'revoke', 'nobody'),
+  unknownNamespace: () => at(plain, 'namespace', 'remove', 'nowhere', '--reason', 'test'),
+  existingNamespace: async () => {
+    await at(plain, 'namespace', 'create', 'twice');
+    return at(plain, 'namespace', 'create', 'twice');
+  },
+  unknownToken: () => at(plain, 'access', 'grant', 'token:nobody', 'caller'),
+  showedNothing: withoutToken,
+  takenOff: async () => {
+    const line = ['register', 'web', '--id', 'off', '--port', '80', '--static'];
+    await at(plain, ...line);
+    await at(plain, 'deregister', 'web/off', '--for', 'forever', '--reason', 'test');
+    return at(plain, ...line);
+  },
+  withoutTls: () => at(secure, 'services'),
+  tokenInClear: async () => {
+    const token = files.write('token', 'rct_web.secret');
+    return processes.run('--endpoints', '192.0.2.1:8655', '--token-file', token, 'services');
+  },
+  tokenEnded: async () => at(plain, '--token-file', await endedToken(), 'services'),
+  clientCertificateEnded: withEndedCertificate,
+  memberCertificateEnded: () => askMemberWith({ goodForMs: 15_000 }),
+  otherHost: () => askMemberWith({ hosts: ['r1.example'] }),
+  otherCa: withOtherCa,
+  unusableFiles: () => at(secure, '--ca', '/nowhere/ca.crt', 'services'),
+  readOnlyDisk: () => saveOn((disk) => disk.remount('ro')),
+  fullDisk: () => saveOn((disk) => disk.fill()),
+  missingFile: () => at(plain, 'backup', 'save', '/nowhere/roll.backup'),
+  // Even root may not.
+  noRight: () => at(plain, 'backup', 'save', '/sys/roll.backup'),
+};
+const ON_A_DISK: readonly string[] = ['readOnlyDisk', 'fullDisk'];
+
+test.for(Object.keys(MADE) as (keyof typeof CAUSES)[])(
+  '%s has its own remedy',
+  { timeout: TIMEOUT_MS },
+  async (name, context) => {
+    needs(context, ON_A_DISK.includes(name) ? tmpfsMissing : undefined);
+    const { code, err } = await MADE[name]();
+    expect(err).toContain(`: ${CAUSES[name].remedy}\n`);
+    expect(code).toBeGreaterThan(0);
+  },
+);
+
+test(
+  'a member whose disk is read-only sends nobody to look for a user',
+  async (context) => {
+    needs(context, tmpfsMissing);
+    const disk = SmallDisk.mount('tmpfs', 1 << 20);
+    disk.remount('ro');
+    const data = join(disk.path, 'data');
+    const [port] = await freePorts(1);
+    const founders = `r1=127.0.0.1:${port}`;
+    const serve = ['serve', '--name', 'r1', '--data', data, '--initial-members', founders];
+    const { err } = await processes.run(...serve);
+    expect(err).toContain(CAUSES.readOnlyDisk.remedy);
+    expect(err).not.toContain(CAUSES.noRight.remedy);
+    expect(stable(err, { disk: disk.path })).toMatchInlineSnapshot(`
+      "error: <disk> is on a read-only disk
+        remedy: that file system is read-only: it was mounted so, or the system made it so after a fault of the disk (see \`dmesg\`)"
+    `);
+  },
+  TIMEOUT_MS,
+);

@@ -1,0 +1,153 @@
+/**
+ * Goal: whoever reaches one member learns the truth about all, and what only he does not reach is no fault of the cluster.
+ * Method: members on machines of their own, and an operator whose machine has no way to two of them.
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { MAIN } from '../../support/cluster.js';
+import { Hosts, hostsMissing, type Program } from '../../support/hosts.js';
+import { needs } from '../../support/needs.js';
+import { MEMBER_NAME, stable } from '../../support/process-output.js';
+
+const MEMBERS = { r1: '10.79.0.1', r2: '10.79.0.2', r3: '10.79.0.3' } as const;
+type Name = keyof typeof MEMBERS;
+const NAMES = Object.keys(MEMBERS) as Name[];
+/** Of commands one after the other, on a busy machine. */
+const LIMIT = { timeout: 120_000 };
+
+const missing = hostsMissing();
+const members = new Map<string, Program>();
+let hosts: Hosts;
+let folder: string;
+
+beforeAll(async () => {
+  if (missing !== undefined) return;
+  folder = mkdtempSync(join(tmpdir(), 'rollcall-reached-'));
+  hosts = new Hosts();
+  const founders = NAMES.map((name) => `${name}=${MEMBERS[name]}:8656`).join(',');
+  for (const name of NAMES) {
+    hosts.add(name, `${MEMBERS[name]}/24`);
+    const place = ['--data', join(folder, name), '--listen', MEMBERS[name], '--insecure'];
+    const founding = ['serve', '--name', name, '--initial-members', founders];
+    members.set(name, hosts.run(name, MAIN, ...founding, ...place));
+  }
+  hosts.add('operator', '10.79.0.4/24');
+  for (const name of ['r2', 'r3'] as const) hosts.part('operator', MEMBERS[name]);
+  expect(await run('status', '--wait', '--timeout', '60s')).toMatchObject({ code: 0 });
+}, 90_000);
+
+beforeEach((context) => needs(context, missing));
+
+afterAll(async () => {
+  if (missing !== undefined) return;
+  await hosts.close();
+  rmSync(folder, { recursive: true });
+});
+
+const on = (host: string, ...line: readonly string[]) =>
+  hosts.ended(host, MAIN, '--insecure', '--endpoints', `${MEMBERS.r1}:8655`, ...line);
+const run = (...line: readonly string[]) => on('operator', ...line);
+
+interface Row {
+  readonly name: string;
+  readonly role: string;
+  readonly follows: boolean;
+  readonly fromHere: string;
+}
+
+async function statusRows(): Promise<{ readonly leader: string; readonly members: Row[] }> {
+  return JSON.parse((await run('status', '-o', 'json')).out);
+}
+
+/** The lines of `status` on the quorum and on the failures that it survives. */
+const headOf = (out: string): string => out.split('\n').slice(0, 2).join('\n');
+/** The last line of `doctor`, without the number of findings, which depends on the machine. */
+const summaryOf = (out: string): string => out.trimEnd().split('\n').at(-1)!.split(':')[0]!;
+
+test('all are well, and examined, though two are not reached from here', LIMIT, async () => {
+  const { code, out, err } = await run('status');
+  expect({ code, err }).toEqual({ code: 0, err: '' });
+  expect(stable(headOf(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
+    "quorum      yes, 3 of 3 members follow <member>
+    failures    survives the loss of one"
+  `);
+  const { members: rows } = await statusRows();
+  expect(rows.map(({ fromHere }) => fromHere)).toEqual(['yes', 'no answer', 'no answer']);
+  const doctor = await run('doctor');
+  expect(summaryOf(doctor.out)).toMatchInlineSnapshot(`"3 members examined"`);
+  expect(doctor.out).toMatch(/^ok +quorum, members, /m);
+  expect(stable((await run('services', 'callers')).err)).toMatchInlineSnapshot(
+    `"0 callers: 0 current, 0 behind, 0 stale"`,
+  );
+});
+
+test('a member that hangs is missed by the others, and held against it alone', LIMIT, async () => {
+  const { leader } = await statusRows();
+  const hung = leader === 'r2' ? 'r3' : 'r2';
+  members.get(hung)!.kill('SIGSTOP');
+  await expect.poll(async () => (await run('status')).err, { timeout: 60_000 }).toContain(hung);
+  const { code, out, err } = await run('status');
+  expect(code).toBe(1);
+  expect(stable(err, { hung, member: MEMBER_NAME })).toMatchInlineSnapshot(
+    `"error: <hung> does not answer <member>: restart it, also when its process still runs, or see its log; if its disk is lost, start it on an empty directory with --join"`,
+  );
+  expect(stable(headOf(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
+    "quorum      yes, 2 of 3 members follow <member>
+    failures    one more loss stops writes"
+  `);
+  const doctor = await run('doctor');
+  expect(stable(summaryOf(doctor.out), { hung })).toMatchInlineSnapshot(
+    `"2 of 3 members examined, without <hung>"`,
+  );
+  expect(doctor.out).not.toMatch(/^ok +(?! |of ).*disk/m);
+  members.get(hung)!.kill('SIGCONT');
+  expect((await run('status', '--wait', '--timeout', '60s')).code).toBe(0);
+});
+
+test(
+  'a member that is cut off speaks for itself alone: the others go on without it',
+  LIMIT,
+  async () => {
+    const others = ['r2', 'r3'] as const;
+    for (const name of others) hosts.part('r1', MEMBERS[name]);
+    await expect.poll(async () => (await run('status')).code, { timeout: 60_000 }).toBe(3);
+    const { out, err } = await run('status');
+    expect(headOf(out)).toMatchInlineSnapshot(`
+      "quorum      NO at r1, 1 of 3 members answers
+      failures    no writes through r1: 1 of 3 voters answers"
+    `);
+    expect(err.split('\n')[0]).toMatchInlineSnapshot(
+      `"error: r1 has no quorum, so there are no writes and no consistent reads through it"`,
+    );
+    expect(out + err).not.toMatch(/^no quorum|restart|empty/m);
+    for (const name of others) hosts.join('r1', MEMBERS[name]);
+    expect((await run('status', '--wait', '--timeout', '60s')).code).toBe(0);
+  },
+);
+
+test(
+  "the token of a member's data directory shows all members, though the others refuse it",
+  LIMIT,
+  async () => {
+    const owner = ['--token-file', join(folder, 'r1', 'owner.token')];
+    const enforced = ['access', 'mode', 'enforce', '--accept-strangers-as-members', '--yes'];
+    await on('r1', ...owner, 'access', 'grant', 'cert:ann', 'admin');
+    expect(await on('r1', ...owner, ...enforced)).toMatchObject({ code: 0, err: '' });
+    const { code, out, err } = await on('r1', ...owner, 'status');
+    expect(stable(headOf(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
+      "quorum      yes, 3 of 3 members follow <member>
+      failures    survives the loss of one"
+    `);
+    expect(out.match(/refused/g)).toHaveLength(2);
+    expect(code).toBe(0);
+    expect(stable(err)).toMatchInlineSnapshot(
+      `"rules of access are enforced, and whoever joins as a member may do everything. Without a proof one can through r1, r2, r3: give all members certificates or a join secret, one after the other: see "Who is let in" in docs/members.md"`,
+    );
+    expect(summaryOf((await on('r1', ...owner, 'doctor')).out)).toMatchInlineSnapshot(
+      `"3 members examined"`,
+    );
+    await on('r1', ...owner, 'access', 'mode', 'open', '--yes');
+  },
+);

@@ -1,0 +1,108 @@
+/**
+ * Goal: a server that members refuse is told so, and so is who asks why it left: neither is sent to look for a broken network.
+ * Method: a token and a certificate that end while their server is registered.
+ */
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { TestCluster } from '../../support/cluster.js';
+import { CertificateFolder, mint, mintAuthority, mintClientOf } from '../../support/credentials.js';
+import { stable } from '../../support/process-output.js';
+import { Processes } from '../../support/processes.js';
+
+const TIMEOUT_MS = 60_000;
+const DAY_MS = 86_400_000;
+/** Enough for a busy machine to register a server. */
+const GOOD_MS = 12_000;
+
+const files = new CertificateFolder();
+const processes = new Processes();
+const trusting = ['--ca', join(files.path, 'ca.crt')];
+let cluster: TestCluster;
+let closeCluster: () => Promise<void>;
+let certify: () => Promise<readonly string[]>;
+
+beforeAll(async () => {
+  const authority = await mintAuthority('demo', 1);
+  const member = await mint(authority, 'r1');
+  files.write('ca.crt', authority.cert);
+  files.write('r1.crt', member.cert);
+  files.write('r1.key', member.key);
+  certify = async () => {
+    const { cert, key } = await mintClientOf(authority, 'web', { days: GOOD_MS / DAY_MS });
+    return ['--cert', files.write('web.crt', cert), '--key', files.write('web.key', key)];
+  };
+  const flags = ['--cluster', 'demo', '--tls-dir', files.path];
+  const onEnd = (close: () => Promise<void>) => (closeCluster = close);
+  cluster = await TestCluster.start({ members: 1, flags, onEnd });
+  processes.endpoints = cluster.endpoints;
+}, TIMEOUT_MS);
+
+afterAll(async () => {
+  await processes.stopAll();
+  await closeCluster();
+  files[Symbol.dispose]();
+});
+
+async function untilRefused(id: string, credentials: readonly string[], end: () => Promise<void>) {
+  const short = ['--port', '9', '--id', id, '--session-timeout', '3s', '--grace', '2s'];
+  const server = processes.start(...trusting, ...credentials, 'register', 'web', ...short);
+  await server.until(({ lines }) => lines.find((line) => line.startsWith('registered web')));
+  await end();
+  await server.until(
+    ({ err }) => (/cannot keep its place.* ended/.test(err) ? true : undefined),
+    30_000,
+  );
+  await server.until(({ err }) => (err.includes('may have left the roll') ? true : undefined));
+  // A member that has just started gives each session its whole time again.
+  const ask = async (...flags: string[]) =>
+    (await processes.run(...trusting, 'why', `web/${id}`, ...flags)).out;
+  const isRegistered = async () => JSON.parse(await ask('-o', 'json')).onRoll;
+  await expect.poll(isRegistered, { timeout: 20_000 }).toBe(false);
+  // The first three lines say when and how it left; the refusal and the advice follow.
+  const why = (await ask()).split('\n').slice(3).join('\n');
+  return { said: server.err, why: stable(why) };
+}
+
+test(
+  'a token that has ended is named',
+  async () => {
+    const make = [
+      'access',
+      'token',
+      'create',
+      'brief',
+      '--role',
+      'service',
+      '--ttl',
+      `${GOOD_MS}ms`,
+    ];
+    const { out } = await processes.run(...trusting, ...make);
+    const shown = ['--token-file', files.write('token', out)];
+    const { said, why } = await untilRefused('token', shown, async () => undefined);
+    expect(said).toMatch(/web\/token\b.*\bbrief\b/);
+    const [refusal, ...advice] = why.split('\n');
+    expect(refusal).toMatch(/UNAUTHENTICATED.*\bbrief\b/);
+    expect(advice.join('\n')).toMatchInlineSnapshot(
+      `"Advice: if that was its server, give it a valid token or certificate: it registers again by itself."`,
+    );
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  'a certificate that has ended is named, once its connection has to be made again',
+  async () => {
+    const shown = await certify();
+    const since = Date.now();
+    const { said, why } = await untilRefused('cert', shown, async () => {
+      await sleep(since + GOOD_MS - Date.now());
+      await cluster.kill('r1');
+      cluster.start('r1');
+      await cluster.untilReady('r1');
+    });
+    expect(said).toMatch(/web\/cert\b.*certificate/);
+    expect(why.split('\n')[0]).toContain('certificate');
+  },
+  TIMEOUT_MS,
+);

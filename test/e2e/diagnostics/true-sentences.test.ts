@@ -1,0 +1,165 @@
+/**
+ * Goal: no sentence of the command is false, however slow, cut off or lame what it sees is. Method: members and an operator on
+ * machines of their own, of which r1 and the operator's have a tenth of a processor; he reaches r1 alone, through a forwarded
+ * port. Each line is held against what the test has made so. ROLLCALL_ROUNDS=8 makes 200 runs.
+ */
+import { appendFileSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { MAIN } from '../../support/cluster.js';
+import { Hosts, hostsMissing, type Program } from '../../support/hosts.js';
+import { needs } from '../../support/needs.js';
+import { sharesMissing } from '../../support/processor-share.js';
+import { falseIn, type World } from '../../support/sentences.js';
+
+const ROUNDS = Number(process.env.ROLLCALL_ROUNDS ?? 1);
+const MEMBERS = { r1: '10.80.0.1', r2: '10.80.0.2', r3: '10.80.0.3' } as const;
+type Name = keyof typeof MEMBERS;
+const NAMES = Object.keys(MEMBERS) as Name[];
+const GATE = '10.80.0.5';
+const A_TENTH = 0.1;
+/** For the members to notice, also the slow one. */
+const SETTLE_MS = 15_000;
+const FORWARD = `require('net').createServer(a => { const b = require('net').connect(8655, '${MEMBERS.r1}');
+  a.pipe(b).pipe(a); a.on('error', () => b.destroy()); b.on('error', () => a.destroy()); }).listen(8655, '${GATE}')`;
+
+const missing = hostsMissing() ?? sharesMissing();
+const members = new Map<Name, Program>();
+let hosts: Hosts;
+let folder: string;
+
+const others = (act: (name: Name) => void) => (): void => {
+  for (const name of ['r2', 'r3'] as const) act(name);
+};
+
+interface MadeWorld extends World {
+  readonly make: () => unknown;
+  readonly undo: () => void;
+}
+
+const WORLDS: readonly MadeWorld[] = [
+  {
+    ...{ name: 'all are well', hasQuorum: true, withAsked: NAMES, running: NAMES },
+    ...{ make: () => {}, undo: () => {} },
+  },
+  {
+    ...{
+      name: 'the slowest leads',
+      isFaltering: true,
+      hasQuorum: true,
+      withAsked: NAMES,
+      running: NAMES,
+    },
+    ...{ make: () => beside('members', 'lead', 'r1'), undo: () => {} },
+  },
+  {
+    ...{ name: 'r3 hangs', hasQuorum: true, withAsked: ['r1', 'r2'], running: ['r1', 'r2'] },
+    make: () => members.get('r3')!.kill('SIGSTOP'),
+    undo: () => members.get('r3')!.kill('SIGCONT'),
+  },
+  {
+    ...{
+      name: 'the one that is asked hangs',
+      hasQuorum: true,
+      withAsked: [],
+      running: ['r2', 'r3'],
+    },
+    make: () => members.get('r1')!.kill('SIGSTOP'),
+    undo: () => members.get('r1')!.kill('SIGCONT'),
+  },
+  {
+    ...{ name: 'r1 is cut off', hasQuorum: true, withAsked: ['r1'], running: NAMES },
+    make: others((name) => hosts.part('r1', MEMBERS[name])),
+    undo: others((name) => hosts.join('r1', MEMBERS[name])),
+  },
+  {
+    ...{ name: 'there is no quorum', hasQuorum: false, withAsked: ['r1'], running: ['r1'] },
+    make: others((name) => members.get(name)!.kill('SIGSTOP')),
+    undo: others((name) => members.get(name)!.kill('SIGCONT')),
+  },
+];
+
+beforeAll(async () => {
+  if (missing !== undefined) return;
+  folder = mkdtempSync(join(tmpdir(), 'rollcall-sentences-'));
+  hosts = new Hosts();
+  const founders = NAMES.map((name) => `${name}=${MEMBERS[name]}:8656`).join(',');
+  for (const name of NAMES) {
+    hosts.add(name, `${MEMBERS[name]}/24`);
+    const place = ['--data', join(folder, name), '--listen', MEMBERS[name], '--insecure'];
+    const founding = ['serve', '--name', name, '--initial-members', founders];
+    members.set(name, hosts.run(name, MAIN, ...founding, ...place));
+  }
+  hosts.add('gate', `${GATE}/24`);
+  hosts.run('gate', '-e', FORWARD);
+  hosts.add('operator', '10.80.0.4/24');
+  hosts.slow('operator', A_TENTH);
+  for (const name of NAMES) hosts.part('operator', MEMBERS[name]);
+  expect(await beside('status', '--wait', '--timeout', '120s')).toMatchObject({ code: 0 });
+  hosts.slowDown(members.get('r1')!, A_TENTH);
+  const place = ['--static', '--port', '80', '--address'];
+  await beside('register', 'web', '--id', 'here', ...place, '10.0.0.7');
+  await beside('register', 'web', '--id', 'gone', ...place, '10.0.0.8');
+  await beside('deregister', 'web/gone', '--reason', 'test');
+}, 180_000);
+
+beforeEach((context) => needs(context, missing));
+
+afterAll(async () => {
+  if (missing !== undefined) return;
+  await hosts.close();
+  rmSync(folder, { recursive: true });
+}, 30_000);
+
+/** On a machine that is quick, and reaches all. */
+const beside = (...line: readonly string[]) =>
+  hosts.ended('r2', MAIN, '--insecure', '--endpoints', `${MEMBERS.r2}:8655`, ...line);
+
+const COMMANDS = [
+  ['status'],
+  ['doctor'],
+  ['why', 'web/here'],
+  ['why', 'web/gone'],
+  ['sessions'],
+  ['lock', '-n', 'free', '--', 'echo', 'ran'],
+  ['lock', '-n', 'held', '--', 'echo', 'never'],
+] as const;
+
+async function falseSaid(line: readonly string[], world: World): Promise<string[]> {
+  const from = ['--insecure', '--endpoints', `${GATE}:8655`];
+  const { code, out, err } = await hosts.ended('operator', MAIN, ...from, ...line);
+  const said = `${out}${err}`;
+  const file = process.env.ROLLCALL_SAID;
+  if (file) appendFileSync(file, `== ${world.name}: ${line.join(' ')}: ${code}\n${said}`);
+  return falseIn(said, world).map((problem) => `${line.join(' ')}: ${problem}`);
+}
+
+test.each(WORLDS)('where $name', { timeout: 600_000 }, async (world) => {
+  const holder = hosts.run(
+    'r2',
+    MAIN,
+    '--insecure',
+    '--endpoints',
+    `${MEMBERS.r2}:8655`,
+    'lock',
+    'held',
+    '--',
+    'sleep',
+    '1000',
+  );
+  await new Promise((resolve) => setTimeout(resolve, 3_000));
+  await world.make();
+  const found: string[] = [];
+  try {
+    await new Promise((resolve) => setTimeout(resolve, SETTLE_MS));
+    for (let round = 0; round < ROUNDS; round++)
+      for (const some of [COMMANDS.slice(0, 3), COMMANDS.slice(3)])
+        await Promise.all(some.map(async (line) => found.push(...(await falseSaid(line, world)))));
+  } finally {
+    world.undo();
+    holder.kill('SIGTERM');
+  }
+  expect(found).toEqual([]);
+  expect(await beside('status', '--wait', '--timeout', '120s')).toMatchObject({ code: 0 });
+});

@@ -1,0 +1,158 @@
+/**
+ * Goal: a member that is not what it says, or that the others cannot use, is refused or named, with what helps.
+ * Method: real processes; folders that were copied, addresses that changed, builds that are too old.
+ */
+import { cpSync, renameSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { KNOWN_VERSION } from '../../../src/types/version.js';
+import { nextBuild } from '../../support/changed-build.js';
+import { TestCluster } from '../../support/cluster.js';
+import { until } from '../../support/drill.js';
+import { freePorts } from '../../support/ports.js';
+import { exitMessage, logEvents, MEMBER_NAME, stable } from '../../support/process-output.js';
+import { type Ended, Process } from '../../support/processes.js';
+
+const ENVIRONMENT = { ...process.env, NO_COLOR: '1' };
+
+function run(...args: string[]): Process {
+  const started = new Process(args, ENVIRONMENT);
+  onTestFinished(async () => {
+    started.kill('SIGKILL');
+    await started.ended;
+  });
+  return started;
+}
+
+const statusOf = (cluster: TestCluster): Promise<Ended> =>
+  run('status', '--endpoints', cluster.endpoints.join()).ended;
+
+const quorumOf = ({ out }: Ended): string => stable(out.split('\n')[0], { member: MEMBER_NAME });
+
+async function flagsFor(cluster: TestCluster, name: string, data: string, peerPort?: number) {
+  const [client, peer, http] = await freePorts(3);
+  const members = cluster.members.map((member) => `${member.name}=127.0.0.1:${member.peerPort}`);
+  const own = `${name}=127.0.0.1:${peerPort ?? peer}`;
+  const others = members.filter((member) => !member.startsWith(`${name}=`));
+  const ports = ['--client-port', `${client}`, '--http-port', `${http}`];
+  return ['--name', name, '--data', data, '--initial-members', [own, ...others].join(), ...ports];
+}
+
+test('a copy of a folder is no other member, and the folder it was copied from is left alone', async () => {
+  const cluster = await TestCluster.start();
+  const copy = join(cluster.folder, 'copy');
+  cpSync(cluster.member('r1').dataDir, copy, {
+    recursive: true,
+    filter: (at) => !/lock/i.test(at),
+  });
+  const flags = await flagsFor(cluster, 'r2', copy);
+  for (const command of [['serve'], ['config', 'check']]) {
+    const { code, err } = await run(...command, ...flags).ended;
+    expect(code, err).toBe(4);
+    expect(stable(exitMessage(err))).toMatchSnapshot(command.join(' '));
+    expect(err).toContain('--data');
+  }
+  const twin = await run('serve', ...(await flagsFor(cluster, 'r1', copy))).ended;
+  expect(twin.code, twin.err).toBe(4);
+  expect(stable(exitMessage(twin.err))).toMatchInlineSnapshot(`
+    "error: WRONG_MEMBER: another process is r1 already, and answers at 127.0.0.1:<port>
+      remedy: if <tmp>/copy is not its directory, name that with --data"
+  `);
+  expect((await statusOf(cluster)).code).toBe(0);
+}, 60_000);
+
+test('a member whose address changed is found there', async () => {
+  const cluster = await TestCluster.start();
+  const all = await statusOf(cluster);
+  expect(quorumOf(all)).toMatchInlineSnapshot(`"quorum      yes, 3 of 3 members follow <member>"`);
+  await cluster.stop('r3');
+  const flags = await flagsFor(cluster, 'r3', cluster.member('r3').dataDir);
+  const check = await run('config', 'check', ...flags).ended;
+  expect(check.code, check.err).toBe(0);
+  expect(stable(check.err)).toMatchInlineSnapshot(`""`);
+  run('serve', ...flags);
+  const isWhole = async () => quorumOf(await statusOf(cluster)) === quorumOf(all);
+  await until(isWhole, 'it counts again');
+}, 60_000);
+
+test('a member of a build that is too old stops, says why here and there, and loses nothing', async () => {
+  const next = KNOWN_VERSION + 1;
+  const cluster = await TestCluster.start({ launch: { changes: nextBuild() } });
+  expect((await statusOf(cluster)).out).toMatch(new RegExp(`version ${next}$`, 'm'));
+  await cluster.stop('r3');
+  const put = ['tree', 'create', '/kept', 'value', '--endpoints', cluster.endpoints.join()];
+  expect((await run(...put).ended).code).toBe(0);
+
+  cluster.start('r3', {});
+  expect((await cluster.exited('r3')).code).toBe(1);
+  const { log } = cluster.member('r3');
+  const versions = {
+    next: new RegExp(`\\b${next}\\b`, 'g'),
+    known: new RegExp(`\\b${KNOWN_VERSION}\\b`, 'g'),
+  };
+  expect(
+    stable(exitMessage(log), { index: /(?<=entry )\d+/g, ...versions }),
+  ).toMatchInlineSnapshot(`
+    "error: NEWER_VERSION: entry <index> on this disk needs cluster version <next>, and this build knows <known>
+      remedy: start a newer build on <tmp>/r3: nothing there was changed"
+  `);
+  expect(log).not.toMatch(/^\s+at /m);
+  // For two seconds the others do not know.
+  await expect.poll(async () => (await statusOf(cluster)).code, { timeout: 10_000 }).toBe(1);
+  const { err } = await statusOf(cluster);
+  expect(stable(err, versions)).toMatchInlineSnapshot(
+    `"error: r3 has stopped: its build supports cluster version <known>, and the cluster is at <next>; start it with a newer build"`,
+  );
+
+  cluster.start('r3');
+  await cluster.untilReady('r3');
+  const get = await run('tree', 'get', '/kept', '--endpoints', cluster.member('r3').clientAddress)
+    .ended;
+  expect(get.out).toContain('value');
+  expect((await statusOf(cluster)).code).toBe(0);
+}, 60_000);
+
+test('a member on an older copy of its folder is refilled before it counts again', async () => {
+  const cluster = await TestCluster.start();
+  const { dataDir } = cluster.member('r3');
+  const copy = join(cluster.folder, 'copy');
+  const putAt = async (path: string) => {
+    const put = ['tree', 'create', path, 'value', '--endpoints', cluster.endpoints.join()];
+    expect((await run(...put).ended).code).toBe(0);
+  };
+  await cluster.stop('r3');
+  cpSync(dataDir, copy, { recursive: true });
+  cluster.start('r3');
+  await cluster.untilReady('r3');
+  await putAt('/kept');
+  await until(async () => (await statusOf(cluster)).code === 0, 'all follow');
+  await cluster.stop('r3');
+  rmSync(dataDir, { recursive: true });
+  renameSync(copy, dataDir);
+
+  cluster.start('r3');
+  const log = () => cluster.member('r3').log;
+  await until(() => logEvents(log()).includes('member.fenced'), 'it is told');
+  await cluster.untilReady('r3');
+  const { clientAddress } = cluster.member('r3');
+  const get = async () =>
+    (await run('tree', 'get', '/kept', '--endpoints', clientAddress).ended).out;
+  await until(async () => (await get()).includes('value'), 'it is refilled');
+  expect((await statusOf(cluster)).code).toBe(0);
+}, 60_000);
+
+test('a forgotten --listen does not pass a check; one that is meant does', async () => {
+  const args = ['config', 'check', '--name', 'r1', '--data', '/tmp/rollcall-none'];
+  const members = ['--initial-members', 'r1=10.0.0.1:8656,r2=10.0.0.2:8656,r3=10.0.0.3:8656'];
+  const { code, err } = await run(...args, ...members).ended;
+  expect(code).toBe(1);
+  expect(stable(err)).toMatchInlineSnapshot(
+    `"error: the others look for r1 at 10.0.0.1, and it listens on 127.0.0.1 alone: add --listen 10.0.0.1, or --listen 127.0.0.1 if something there forwards to it"`,
+  );
+  expect(err).toContain('--listen 10.0.0.1');
+  expect((await run(...args, ...members, '--listen', '127.0.0.1').ended).code).toBe(0);
+  const mixed = ['--initial-members', 'r1=127.0.0.1:8656,r2=10.0.0.2:8656'];
+  expect(stable((await run(...args, ...mixed).ended).err)).toMatchInlineSnapshot(
+    `"error: initial-members has r1 at 127.0.0.1, where r2 (10.0.0.2:8656) would look for it on its own machine: give it an address that all members reach"`,
+  );
+}, 30_000);

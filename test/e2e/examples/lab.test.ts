@@ -1,0 +1,72 @@
+/**
+ * The lab in small: it runs whole, its table is complete, and what it is there to show holds: no idempotent request
+ * fails when a server is killed. Its figures are not for here: the machine is shared with other tests.
+ */
+import { execFile } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { expect, onTestFinished, test } from 'vitest';
+
+const SCRIPTS = fileURLToPath(new URL('../../bench/lab/', import.meta.url));
+const run = (script: string, ...args: readonly string[]) =>
+  promisify(execFile)(process.execPath, [join(SCRIPTS, script), ...args]);
+
+function newFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'rollcall-lab-'));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  return folder;
+}
+
+interface Result {
+  readonly contender: string;
+  readonly requests: number;
+  readonly failed: number;
+  /** Of failures, by how often. */
+  readonly reasons: Record<string, number>;
+  readonly p99: number;
+  readonly spread: number;
+  readonly leaveMs: number | null;
+}
+
+test('a server is killed under load: the table is complete, and p2c fails no idempotent request', async () => {
+  const folder = newFolder();
+  const json = join(folder, 'lab.json');
+  const chosen = ['--policies', 'p2c,round-robin', '--scenarios', 'killed'];
+  const size = ['--rate', '100', '--seconds', '4', '--servers', '3'];
+  const { stdout } = await run('main.mjs', ...chosen, ...size, '--no-build', '--json', json);
+
+  const { results } = JSON.parse(readFileSync(json, 'utf8')) as { results: Result[] };
+  expect(results.map(({ contender }) => contender)).toEqual(['p2c', 'round-robin']);
+  for (const { requests, p99, spread, leaveMs } of results) {
+    expect(requests).toBeGreaterThan(300);
+    expect(p99).toBeGreaterThan(5);
+    expect(spread).toBeGreaterThanOrEqual(1);
+    expect(leaveMs).not.toBeNull();
+  }
+  const [head, ...rows] = stdout.split('\n').slice(1, 4);
+  const columns = (line: string) => line.trim().split(/ {2,}/).length;
+  expect(rows.map((row) => row.trim().split(' ')[0])).toEqual(['p2c', 'round-robin']);
+  for (const row of rows) expect(columns(row)).toBe(columns(head!));
+  expect(results[0]).toMatchObject({ failed: 0, reasons: {} });
+
+  await run('pictures.mjs', json, '--contender', 'p2c', '--out', folder);
+  const picture = readFileSync(join(folder, 'killed.svg'), 'utf8');
+  expect(picture.match(/<polyline /g)?.length).toBeGreaterThanOrEqual(6);
+  expect(picture).not.toMatch(/NaN|undefined|null|Infinity/);
+}, 60_000);
+
+test.each([
+  [['--policies', 'best'], /--policies: best is none of/],
+  [['--scenarios', 'p2c'], /--scenarios: p2c is none of/],
+  [['--rate', 'fast'], /--rate must be a whole number from 10/],
+  [['--servers', '101'], /--servers: at most 100/],
+  [['--speed', '1'], /Unknown option '--speed'/],
+])('%j is refused before anything is started', async (args, message) => {
+  await expect(run('main.mjs', ...args)).rejects.toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(message),
+  });
+});

@@ -1,0 +1,76 @@
+/** The examples of what can be built on nodes, locks and watches. Each judges itself. */
+import { expect, test, vi } from 'vitest';
+import { startTestCluster } from '../../../src/testing/index.js';
+import { runExample } from '../../support/example.js';
+
+const EXAMPLES = ['cached-values', 'shard-map', 'jobs', 'hot-keys'];
+
+test.each(EXAMPLES)('%s keeps what its page says', { timeout: 120_000 }, async (name) => {
+  const output = await runExample(name, []);
+  expect(output).toMatch(/^ok: /m);
+  expect(output).not.toContain('FAILED');
+});
+
+test('a worker that the cluster has given up gets in line again, and works until its client is closed', async () => {
+  const file = new URL('../../../docs/examples/jobs/jobs.mjs', import.meta.url).href;
+  const { Jobs } = await import(file);
+  await using cluster = await startTestCluster({ members: 1 });
+  const client = cluster.connect();
+  const jobs = new Jobs(client, 'thumbnails', { limit: 1 });
+  const done: string[] = [];
+  const end = expect(jobs.work(async (job: string) => void done.push(job))).rejects.toMatchObject({
+    code: 'CLOSED',
+  });
+  await jobs.add('before');
+  await vi.waitFor(() => expect(done).toEqual(['before']), 10_000);
+  const { admin } = cluster.connect();
+  // It closes one of them itself when it has lost the other.
+  await Promise.allSettled(client.describe().sessions.map(({ id }) => admin.revokeSession(id)));
+  await jobs.add('after');
+  await vi.waitFor(() => expect(done).toEqual(['before', 'after']), 10_000);
+  await client.close();
+  await end;
+});
+
+test('a process whose node is gone, as after a long outage, shows its hot keys again', async () => {
+  const file = new URL('../../../docs/examples/hot-keys/hot-keys.mjs', import.meta.url).href;
+  const { HotKeys, top } = await import(file);
+  await using cluster = await startTestCluster({ members: 1 });
+  const client = cluster.connect();
+  const users = new HotKeys(client, 'users');
+  const show = async () => {
+    for (let i = 0; i < 5_000; i++) users.count('ann');
+    await users.show();
+    return (await top(client, 'users')).map(([key]: [string]) => key);
+  };
+  expect(await show()).toEqual(['ann']);
+  const { nodes } = await client.list('/hot-keys/users');
+  for (const { path } of nodes) await client.delete(path);
+  expect(await show()).toEqual(['ann']);
+  await users.close();
+  expect(await top(client, 'users')).toEqual([]);
+});
+
+test('a key has one shard, by its name, by a range or by a hash, and rules that say otherwise are refused', async () => {
+  const file = new URL('../../../docs/examples/shard-map/rules.mjs', import.meta.url).href;
+  const { checked, shardOf, shardsOf } = await import(file);
+  const ranges = [
+    ['b', 'b to m'],
+    ['n', 'n to z'],
+  ];
+  const mixed = checked({ pins: { nina: 'vip' }, ranges, slots: 4 });
+  expect(['nina', 'bob', 'nick'].map((key) => shardOf(mixed, key))).toEqual([
+    'vip',
+    'b to m',
+    'n to z',
+  ]);
+  const spread = Array.from({ length: 400 }, (_, i) => shardOf(mixed, i));
+  expect(new Set(spread)).toEqual(new Set(shardsOf(mixed).slice(3)));
+  expect(() =>
+    checked({ ranges: ranges.toReversed(), slots: 4 }),
+  ).toThrowErrorMatchingInlineSnapshot(`[Error: the range from "b" overlaps the one before it]`);
+  expect(() => checked({ ranges })).toThrowErrorMatchingInlineSnapshot(
+    `[Error: keys before "b" have no shard: add slots, or a range from ""]`,
+  );
+  expect(() => checked({})).toThrow(/slots/);
+});

@@ -1,0 +1,38 @@
+/** The examples over real Redis servers, small. Both judge themselves; their figures are looked at besides. */
+import { spawnSync } from 'node:child_process';
+import { expect, test } from 'vitest';
+import { runExample } from '../../support/example.js';
+import { needs } from '../../support/needs.js';
+
+const missing = ['redis-server', 'setpriv']
+  .filter((tool) => spawnSync(tool, ['--version']).error !== undefined)
+  .map((tool) => `no ${tool}: apt install ${tool === 'setpriv' ? 'util-linux' : tool}`)
+  .join(', ');
+
+async function run(example: string, args: readonly string[]): Promise<string> {
+  const output = await runExample(example, args);
+  expect(output).not.toContain('FAILED');
+  return output;
+}
+
+const figure = (output: string, pattern: RegExp) => Number(pattern.exec(output)?.[1]);
+
+test('a lost shard of a cache moves its own keys and no others, and takes them back', async (context) => {
+  needs(context, missing || undefined);
+  const output = await run('sharded-cache', ['--shards', '3', '--keys', '1000']);
+  const moved = figure(output, /^moved: (\d+) of 1000 keys/m);
+  expect(moved).toBeGreaterThan(230);
+  expect(moved).toBeLessThan(430);
+  expect(output).toContain('keys of others: 0 moved, 0 lost');
+  expect(figure(output, /; (\d+) keys moved back/)).toBe(moved);
+  expect(output).toContain('displaced for good: 0 keys; callers that disagree: 0');
+}, 60_000);
+
+test('a primary that dies or hangs is replaced without losing a confirmed write', async (context) => {
+  needs(context, missing || undefined);
+  const ends = ['pause', 'behind'];
+  const output = await run('primary-replica', ['--modes', 'confirmed', '--ends', ends.join()]);
+  for (const end of ends) expect(output).toContain(`confirmed, ${end}: another took writes after`);
+  expect(output.match(/the old one: /g)).toHaveLength(2);
+  expect(output.match(/lost: 0 of \d{3,} acknowledged; late: 0/g)).toHaveLength(2);
+}, 60_000);

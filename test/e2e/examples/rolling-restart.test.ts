@@ -1,0 +1,23 @@
+/** The examples of a rolling restart, small: real processes, each restarted under load, no request lost. */
+import { expect, test } from 'vitest';
+import { runExample } from '../../support/example.js';
+
+const SMALL = ['--servers', '3', '--seconds', '3', '--rate', '100'];
+
+const figure = (output: string, pattern: RegExp) => Number(pattern.exec(output)?.[1]);
+
+test.each([
+  ['rolling-http', 2],
+  ['rolling-grpc', 3],
+])(
+  '%s loses no request',
+  async (example, callers) => {
+    const output = await runExample(example, SMALL);
+    expect(figure(output, /^(\d+) restarts/m)).toBeGreaterThanOrEqual(3);
+    expect(figure(output, /^total: (\d+) requests/m)).toBeGreaterThan(200);
+    expect(output).toMatch(/, 0 failed$/m);
+    // Nor was one saved by asking again.
+    expect(output.match(/, 0 failed, 0 retries/g)).toHaveLength(callers);
+  },
+  60_000,
+);

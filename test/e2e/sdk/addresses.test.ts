@@ -1,0 +1,112 @@
+/** Which address a server gets on the roll: on machines of their own, as far as the network goes. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { MAIN } from '../../support/cluster.js';
+import { until } from '../../support/drill.js';
+import { mentioning } from '../../support/errors.js';
+import { Hosts, hostsMissing, type Program } from '../../support/hosts.js';
+import { needs } from '../../support/needs.js';
+
+const REGISTERS = fileURLToPath(new URL('../../support/programs/registers.mjs', import.meta.url));
+const HOLDS = fileURLToPath(new URL('../../support/programs/holds.mjs', import.meta.url));
+const MEMBERS = { r1: '10.77.0.1', r2: '10.77.0.2', r3: '10.77.0.3' };
+const NAMES = Object.entries(MEMBERS);
+const REMOTE = `${MEMBERS.r1}:8655`;
+/** Three members and a program start meanwhile. */
+const PATIENCE_MS = 60_000;
+const LIMIT = { timeout: 2 * PATIENCE_MS };
+
+const missing = hostsMissing();
+let hosts: Hosts;
+let folder: string;
+
+beforeAll(() => {
+  if (missing !== undefined) return;
+  folder = mkdtempSync(join(tmpdir(), 'rollcall-hosts-'));
+  hosts = new Hosts();
+  const founders = NAMES.map(([name, address]) => `${name}=${address}:8656`).join(',');
+  for (const [i, [name, address]] of NAMES.entries()) {
+    hosts.add(name, `${address}/24`, `fd77::${i + 1}/64`);
+    const place = ['--data', join(folder, name), '--listen', '::', '--insecure'];
+    hosts.run(name, MAIN, 'serve', '--name', name, '--initial-members', founders, ...place);
+  }
+  hosts.add('app', '10.77.0.4/24');
+  hosts.add('new', 'fd77::5/64');
+});
+
+beforeEach((context) => needs(context, missing));
+
+afterAll(async () => {
+  if (missing !== undefined) return;
+  await hosts.close();
+  rmSync(folder, { recursive: true });
+});
+
+function register(on: string, endpoints: string, terms: object = {}): Program {
+  return hosts.run(on, REGISTERS, JSON.stringify({ endpoints, service: 'web', ...terms }));
+}
+
+const first = (program: Program, key: string) =>
+  until(() => program.said.find((said) => key in said), `${key}: ${program.errors}`, PATIENCE_MS);
+
+test(
+  'beside a member of a cluster of several machines: the one that faces the others',
+  LIMIT,
+  async () => {
+    const said = await first(register('r1', '127.0.0.1:8655'), 'address');
+    expect(said).toMatchObject({ address: '10.77.0.1' });
+    expect(said.why).toContain(`${MEMBERS.r1}:8655`);
+  },
+);
+
+test('the same for callers that hold a place by themselves', LIMIT, async () => {
+  const beside = hosts.run('r2', HOLDS, '127.0.0.1:8655');
+  expect(await first(beside, 'address')).toEqual({ address: MEMBERS.r2 });
+  const away = hosts.run('app', HOLDS, REMOTE);
+  expect(await first(away, 'address')).toEqual({ address: '10.77.0.4' });
+});
+
+test('by the member that answers, not by the first endpoint', LIMIT, async () => {
+  const endpoints = `nowhere.invalid:8655,192.0.2.1:8655,${REMOTE}`;
+  const said = await first(register('app', endpoints), 'address');
+  expect(said).toMatchObject({ address: '10.77.0.4', why: expect.stringContaining(MEMBERS.r1) });
+});
+
+test('where there is nothing but IPv6', LIMIT, async () => {
+  const said = await first(register('new', '[fd77::1]:8655'), 'address');
+  expect(said).toMatchObject({ address: 'fd77::5' });
+});
+
+test(
+  'a server that listens on loopback alone is refused, unless its owner says where it is',
+  LIMIT,
+  async () => {
+    const { refused } = await first(register('app', REMOTE, { host: '127.0.0.1' }), 'refused');
+    expect(refused).toEqual(mentioning('127.0.0.1', '0.0.0.0'));
+    const options = { address: '127.0.0.1', id: 'mine' };
+    const meant = register('app', REMOTE, { host: '127.0.0.1', options });
+    expect(await first(meant, 'address')).toMatchObject({ address: '127.0.0.1' });
+    expect((await first(meant, 'warning')).warning).toMatchInlineSnapshot(
+      `"registered at a loopback address, and a member runs on another machine: callers there cannot reach it"`,
+    );
+  },
+);
+
+test(
+  'a machine that changes its address changes it on the roll, where nobody said it',
+  LIMIT,
+  async () => {
+    const chosen = register('app', REMOTE, { options: { id: 'chosen' } });
+    const stated = register('app', REMOTE, { options: { id: 'stated', address: '10.77.0.4' } });
+    await Promise.all([chosen, stated].map((program) => first(program, 'address')));
+    hosts.removeAddress('app', '10.77.0.4/24');
+    hosts.addAddress('app', '10.77.0.9/24');
+    const moved = (program: Program) =>
+      program.said.some(({ address, warning }) => address === '10.77.0.9' && warning === undefined);
+    await until(() => moved(chosen), `the new address: ${chosen.errors}`, PATIENCE_MS);
+    expect(moved(stated)).toBe(false);
+  },
+);

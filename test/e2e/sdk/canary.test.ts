@@ -1,0 +1,127 @@
+/**
+ * A new version that fails one call in twenty gets 1 or 5 % of a thousand calls a second, and is taken back before many users have
+ * seen it. At full length it happens many times, and which calls fail is left to chance.
+ */
+import { expect, onTestFinished, test } from 'vitest';
+import { connect, type Discovery } from '../../../src/client/index.js';
+import { TestCluster } from '../../support/cluster.js';
+import {
+  figure,
+  isFullLength,
+  median,
+  progress,
+  scaled,
+  seconds,
+  summary,
+  until,
+} from '../../support/drill.js';
+import { mentioning } from '../../support/errors.js';
+import { Process } from '../../support/processes.js';
+
+const CALLERS = 4;
+const CALLS_PER_SECOND = 1_000;
+const USERS = 1_000_000;
+const TICK_MS = 20;
+const RUNS = scaled(1, 20);
+/** Calls in which it fails one. */
+const FAILS_ONE_OF = 20;
+
+interface Outcome {
+  readonly tookMs: number;
+  readonly users: number;
+}
+
+/** The calls of all callers to one service, until told to stop. */
+class Traffic {
+  readonly failedUsers = new Set<number>();
+  readonly #discoveries: readonly Discovery[];
+  readonly #timer: NodeJS.Timeout;
+  #calls = 0;
+  #sinceMs = performance.now();
+  #newCalls = 0;
+
+  constructor(discoveries: readonly Discovery[]) {
+    this.#discoveries = discoveries;
+    this.#timer = setInterval(() => this.#tick(), TICK_MS);
+  }
+
+  stop(): void {
+    clearInterval(this.#timer);
+  }
+
+  /** As many as are due: timers of a busy machine ring late. */
+  #tick(): void {
+    const due = ((performance.now() - this.#sinceMs) * CALLS_PER_SECOND) / 1_000;
+    for (; this.#calls < due; this.#calls++) this.#call(Math.floor(Math.random() * USERS));
+  }
+
+  #call(user: number): void {
+    const discovery = this.#discoveries[this.#calls % CALLERS]!;
+    const picked = discovery.acquire({ key: String(user) });
+    const isNew = picked.instance.tags.version === '8';
+    const hasFailed = isNew && this.#fails();
+    if (hasFailed) this.failedUsers.add(user);
+    picked.report(hasFailed ? 'error' : 'ok', 1);
+  }
+
+  #fails(): boolean {
+    if (RUNS > 1) return Math.random() < 1 / FAILS_ONE_OF;
+    return ++this.#newCalls % FAILS_ONE_OF === 0;
+  }
+}
+
+async function release(endpoints: string, service: string, share: number): Promise<Outcome> {
+  const callers = Array.from({ length: CALLERS }, () => connect(endpoints));
+  onTestFinished(async () => void (await Promise.all(callers.map((client) => client.close()))));
+  for (let i = 0; i < 10; i++) {
+    const version = i === 9 ? '8' : '7';
+    const place = { port: 8_000 + i, address: '10.0.0.1' };
+    await callers[0]!.register(service, place, { id: `s${i}`, tags: { version } });
+  }
+  const discoveries = await Promise.all(
+    callers.map((client) => client.discover(service).ready({ min: 10 })),
+  );
+  const args = ['rollout', 'start', service, 'version=8', '--steps', `${share},100`];
+  const process_ = new Process([...args, '--endpoints', endpoints], process.env);
+  const weights = (): (string | undefined)[] =>
+    discoveries.map(({ settings }) => settings?.fields['split.weight']);
+  await until(
+    () => weights().every((weight) => weight === String(share)),
+    'the first step',
+    60_000,
+  );
+  const beganMs = performance.now();
+  const traffic = new Traffic(discoveries);
+  const { code, err } = await process_.ended;
+  expect([code, err]).toEqual([1, mentioning('version=8')]);
+  await until(() => weights().every((weight) => weight === '0'), 'the way back');
+  const tookMs = performance.now() - beganMs;
+  traffic.stop();
+  return { tookMs, users: traffic.failedUsers.size };
+}
+
+test(
+  'a canary that fails one call in twenty is taken back within 25 s, and at most 20 users have seen it fail',
+  async () => {
+    const endpoints = (await TestCluster.start()).endpoints.join();
+    for (const share of isFullLength ? [1, 5] : [5]) {
+      const outcomes: Outcome[] = [];
+      for (let run = 0; run < RUNS; run++) {
+        outcomes.push(await release(endpoints, `web-${share}-${run}`, share));
+        progress(
+          `${share} %: ${seconds(outcomes.at(-1)!.tookMs)}, ${outcomes.at(-1)!.users} users`,
+        );
+      }
+      const users = outcomes.map((outcome) => outcome.users);
+      const tookMs = outcomes.map((outcome) => outcome.tookMs);
+      figure(`at ${share} %: taken back after`, summary(tookMs));
+      figure(
+        `at ${share} %: users who saw it fail`,
+        `median ${median(users)}, worst ${Math.max(...users)}`,
+      );
+      expect(median(tookMs)).toBeLessThanOrEqual(25_000);
+      expect(median(users)).toBeLessThanOrEqual(20);
+    }
+  },
+  scaled(120_000, 1_800_000),
+);

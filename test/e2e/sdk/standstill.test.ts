@@ -1,0 +1,24 @@
+/**
+ * Goal: a process that stands still does not take its member for dead when it goes on. Method: it stands still for longer than
+ * most members take to answer, while it asks the member for a sign of life.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, onTestFinished, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import { TestCluster } from '../../support/cluster.js';
+import { standStillAtPing } from '../../support/standstill.js';
+
+test('a process that stood still keeps the connection to its member', async () => {
+  const cluster = await TestCluster.start({ members: 1 });
+  const warnings: string[] = [];
+  const ignore = () => undefined;
+  const warn = (_: object, text: string) => void warnings.push(text);
+  const logger = { debug: ignore, info: ignore, warn, error: warn };
+  const client = connect(cluster.endpoints, { logger });
+  onTestFinished(() => client.close());
+  const session = await client.session({ timeoutMs: 30_000 });
+  await standStillAtPing(cluster.endpoints[0]!, 8_000);
+  await sleep(1_000);
+  expect(warnings).toEqual([]);
+  expect(session.state).toBe('CONNECTED');
+}, 60_000);

@@ -1,0 +1,64 @@
+/** A caller that has reached a limit of its own says so, and blames no server for it. */
+import { execFile } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { type NamedServer, startServer } from '../../support/integrations/grpc/support.js';
+import { World } from '../../support/integrations/http/support.js';
+import { mentioning } from '../../support/errors.js';
+
+/** More than a client needs, and soon filled. */
+const DESCRIPTORS = 80;
+
+let world: World;
+const grpcServers: NamedServer[] = [];
+
+beforeAll(async () => {
+  world = await World.start();
+  for (const name of ['a', 'b', 'c', 'd', 'e']) await world.serve(name);
+  const server = await startServer('names', { health: 'SERVING' });
+  grpcServers.push(server);
+  await world.client.register('names', { address: '127.0.0.1', port: server.port });
+});
+
+afterAll(async () => {
+  await world[Symbol.asyncDispose]();
+  for (const server of grpcServers) server.cut();
+});
+
+/** What it printed. */
+async function run(program: string, ...args: readonly string[]): Promise<unknown> {
+  const path = fileURLToPath(new URL(`../../support/programs/${program}.mjs`, import.meta.url));
+  const limited = `ulimit -n ${DESCRIPTORS} && exec "$0" "$@"`;
+  const all = ['-c', limited, process.execPath, path, ...args];
+  const { stdout } = await promisify(execFile)('sh', all);
+  return JSON.parse(stdout);
+}
+
+test.each(['run', 'reported', 'dispatcher', 'agent', 'grpc'])(
+  'a caller without file descriptors says so and shuts off no server: %s',
+  async (way) => {
+    const told = await run('without-descriptors', world.cluster.endpoints.join(), way);
+    const { without, after, turned } = told as Record<'without' | 'after', string[]> & {
+      readonly turned: number;
+    };
+    const silent = without.filter((said) => !said.includes('ulimit -n'));
+    const unanswered = after.filter((said) => !/^([a-e]|names)$/.test(said));
+    expect({ silent, unanswered, turned }).toEqual({ silent: [], unanswered: [], turned: 0 });
+  },
+);
+
+test.each(['http', 'tcp', 'grpc'])(
+  'who checks a server and has no file descriptors takes it for what it was: %s',
+  async (type) => {
+    const port = type === 'grpc' ? grpcServers[0]!.port : world.discovery.instances[0]!.port;
+    const place = { host: '127.0.0.1', port, service: '' };
+    const target = { type, ...(type === 'http' ? { url: `http://127.0.0.1:${port}/` } : place) };
+    const { states, said } = (await run(
+      'checks-without-descriptors',
+      JSON.stringify(target),
+    )) as Record<'states' | 'said', string[]>;
+    expect(states).toEqual(['UP']);
+    expect(said).toEqual([expect.stringMatching(/^UP: /), mentioning('ulimit -n')]);
+  },
+);

@@ -1,0 +1,78 @@
+/** Who may do what on the page: nothing is shown before a token is, and what somebody may not do is absent and refused. */
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import { TestCluster } from '../../support/cluster.js';
+import { pageRig } from '../../support/page-rig.js';
+
+const rig = pageRig();
+
+/** Puts the rules in force, as whoever has the member's own folder may. */
+async function close(cluster: TestCluster): Promise<void> {
+  const at = ['--endpoints', cluster.endpoints.join(',')];
+  const owner = ['--token-file', join(cluster.member('r1').dataDir, 'owner.token')];
+  const enforced = ['access', 'mode', 'enforce', '--accept-strangers-as-members', '--yes'];
+  expect(await rig().processes.run(...at, ...owner, ...enforced)).toMatchObject({ code: 0 });
+}
+
+test('whoever signs in sees what he asked for, and only the buttons that are his', async () => {
+  const { cluster, processes, open } = rig();
+  const tokenOf = async (name: string, role: string) =>
+    (await processes.run('access', 'token', 'create', name, '--role', role)).out.trim();
+  const [admin, looker] = [await tokenOf('ann', 'admin'), await tokenOf('bo', 'caller')];
+  const client = connect(cluster.endpoints, { token: admin });
+  onTestFinished(() => client.close());
+  await client.create('/secret', 'x');
+  await client.register('web', { port: 80 }, { id: 'a' });
+  await close(cluster);
+  const { page, requests } = await open('services/web');
+  const token = page.getByLabel('Token');
+  await token.fill('rct_bo.wrong');
+  await page.keyboard.press('Enter');
+  await page.getByRole('alert').waitFor();
+  await token.fill(looker);
+  await page.keyboard.press('Enter');
+  await page.getByRole('button', { name: 'a', exact: true }).waitFor();
+  expect(await page.getByRole('button', { name: /Drain|Take off/ }).count()).toBe(0);
+  await page.getByRole('link', { name: 'Values' }).first().click();
+  await page.getByText('There is no value that you may see.').waitFor();
+  await page.goBack();
+  const refused = await page.evaluate(
+    `fetch('../api/v1/services/web/instances/a/override', {
+      method: 'PUT', headers: { 'content-type': 'application/json' },
+      body: '{"action":"drain","reason":"test"}',
+    }).then((answer) => answer.status)`,
+  );
+  expect(refused).toBe(403);
+  expect(requests.some((url) => url.includes(looker))).toBe(false);
+  await page.getByLabel('Settings of this page').click();
+  await page.getByRole('button', { name: 'Sign out' }).click();
+  await token.fill(admin);
+  await page.keyboard.press('Enter');
+  await page.getByRole('button', { name: 'Drain a' }).waitFor();
+});
+
+test('two clusters on one host have a sign-in each: leaving one is not leaving the other', async () => {
+  const { processes, open } = rig();
+  const first = await open('now').then(({ page }) => page);
+  const pages = [first, await first.context().newPage()];
+  for (const page of pages) {
+    const cluster = await TestCluster.start({ members: 1 });
+    const at = ['--endpoints', cluster.endpoints.join(',')];
+    const made = ['access', 'token', 'create', 'ann', '--role', 'admin'];
+    const token = (await processes.run(...at, ...made)).out.trim();
+    await close(cluster);
+    await page.goto(`http://${cluster.member('r1').httpAddress}/ui/`);
+    await page.getByLabel('Token').fill(token);
+    await page.keyboard.press('Enter');
+    await page.getByText('Nobody has called in yet.').waitFor();
+  }
+  const [left, kept] = pages as [typeof first, typeof first];
+  await left.reload();
+  await left.getByText('Nobody has called in yet.').waitFor();
+  await left.getByLabel('Settings of this page').click();
+  await left.getByRole('button', { name: 'Sign out' }).click();
+  await left.getByLabel('Token').waitFor();
+  await kept.reload();
+  await kept.getByText('Nobody has called in yet.').waitFor();
+});

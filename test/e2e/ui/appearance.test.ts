@@ -1,0 +1,139 @@
+/** How each view of the page looks and reads, with sample views: in any width and colour, healthy and in trouble. */
+import type { AddressInfo } from 'node:net';
+import { fileURLToPath } from 'node:url';
+import type { Browser, Page } from 'playwright-core';
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import {
+  accessProblems,
+  HOST,
+  launchBrowser,
+  missingBrowser,
+  NARROW,
+  overhang,
+  visit,
+} from '../../support/browser.js';
+import { needs } from '../../support/needs.js';
+import { serveSamples } from '../../support/ui/sample-server.js';
+
+const BUILT = fileURLToPath(new URL('../../../dist/page', import.meta.url));
+const SMALL_BYTES = 40_000;
+const LIST_BYTES = 300_000;
+
+let scene: { services: number; isInTrouble: boolean; time?: number } = {
+  services: 41,
+  isInTrouble: false,
+};
+const server = serveSamples(BUILT, () => scene);
+let browser: Browser | undefined;
+let address = '';
+
+beforeAll(async () => {
+  if (missingBrowser !== undefined) return;
+  browser = await launchBrowser();
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  address = `http://${HOST}:${(server.address() as AddressInfo).port}/ui/`;
+});
+beforeEach((context) => needs(context, missingBrowser));
+afterAll(async () => {
+  await browser?.close();
+  server.closeAllConnections();
+  server.close();
+});
+
+const PLACES = [
+  ...['now', 'services', 'services/web?open=host2-8080', 'services/web?tab=left'],
+  ...['services/web?tab=callers', 'services/web?tab=settings', 'values/config/limits', 'events'],
+  ...['cluster', 'find?text=web'],
+];
+
+test.each(PLACES)('%s can be read by everybody, in any width and colour', async (place) => {
+  scene = { services: 12, isInTrouble: true };
+  const { page, complaints } = await visit(browser!, `${address}#${place}`);
+  await page.locator('h1').first().waitFor();
+  expect(await accessProblems(page)).toEqual([]);
+  expect(await overhang(page)).toBe(0);
+  await page.setViewportSize(NARROW);
+  await page.emulateMedia({ colorScheme: 'dark' });
+  expect(await accessProblems(page)).toEqual([]);
+  expect(await overhang(page)).toBe(0);
+  expect(complaints).toEqual([]);
+});
+
+test('the first view takes three requests, few bytes, and nothing from elsewhere', async () => {
+  scene = { services: 41, isInTrouble: false };
+  const { page, requests } = await visit(browser!, address);
+  await page.getByText('have what they need').waitFor();
+  expect(requests.filter((url) => !url.startsWith(address))).toEqual([]);
+  // When it fetches the icon of a tab is the browser's own affair.
+  const files = requests.filter((url) => !/\/views\/|\.svg$/.test(url));
+  expect(files).toHaveLength(3);
+  const sizes = await Promise.all(files.map(compressedBytes));
+  expect(sizes.reduce((sum, bytes) => sum + bytes, 0)).toBeLessThan(SMALL_BYTES);
+});
+
+test('of five thousand services it asks for two hundred, and a few letters find one', async () => {
+  scene = { services: 5_000, isInTrouble: true };
+  const { page, requests } = await visit(browser!, `${address}#services`);
+  await page.getByText('1 to 200 of 5,000').waitFor();
+  expect(await page.locator('tbody tr').count()).toBe(200);
+  expect(await page.locator('tbody tr').first().innerText()).toMatch(/\b9\D+12 UP/);
+  const view = requests.find((url) => url.includes('/views/'))!.replace(HOST, '127.0.0.1');
+  const bytes = (await fetch(view).then((answer) => answer.arrayBuffer())).byteLength;
+  expect(bytes).toBeLessThan(LIST_BYTES);
+  await page.getByLabel('Find by name').fill('stock-29');
+  await page.getByRole('link', { name: 'stock-293' }).waitFor();
+  expect(await page.locator('tbody tr').count()).toBeLessThan(20);
+  expect(await page.getByLabel('Find by name').inputValue()).toBe('stock-29');
+});
+
+test('times of before the clocks were changed are those that the clocks showed then', async () => {
+  const timeZone = 'Europe/Berlin';
+  // Fifty days before it was still summer time there.
+  scene = { services: 1, isInTrouble: false, time: Date.UTC(2026, 10, 10, 12) };
+  const options = { timezoneId: timeZone };
+  const { page } = await visit(browser!, `${address}#values/config/limits`, options);
+  const times = page.locator('.past time');
+  await times.last().waitFor();
+  expect(await times.last().innerText()).toBe('21 Sept 14:00');
+  expect(await times.nth(1).innerText()).toBe('29 Oct 13:00');
+});
+
+/** Opens a place as on a machine that is too busy to draw: what the page puts off until after the next frame never happens. */
+async function withoutFrames(place: string): Promise<Page> {
+  const { page } = await visit(browser!, 'about:blank');
+  await page.addInitScript('requestAnimationFrame = setTimeout = () => 0');
+  await page.goto(`${address}#${place}`);
+  await page.locator('h1').first().waitFor();
+  return page;
+}
+
+test('the tab shows a problem as soon as the page does', async () => {
+  scene = { services: 12, isInTrouble: true };
+  const page = await withoutFrames('now');
+  expect(await page.title()).toMatch(/^\(2\) \S/);
+  const icon = page.locator('link[rel=icon]');
+  expect(await icon.getAttribute('href')).toBe(await icon.getAttribute('data-alarm'));
+});
+
+test('the key that finds works as soon as the page is there', async () => {
+  const page = await withoutFrames('services');
+  await page.keyboard.type('/web');
+  expect(await page.getByLabel(/^Find a service/).inputValue()).toBe('web');
+});
+
+test('a question takes the keys that follow at once, and gives the focus back', async () => {
+  scene = { services: 12, isInTrouble: false };
+  const page = await withoutFrames('services/web');
+  const drain = page.getByRole('button', { name: 'Drain host1-8080' });
+  await drain.press('Enter');
+  await page.keyboard.type('new disk');
+  expect(await page.getByLabel('Reason').inputValue()).toBe('new disk');
+  await page.getByRole('button', { name: 'Cancel' }).press('Enter');
+  expect(await drain.and(page.locator(':focus')).count()).toBe(1);
+});
+
+async function compressedBytes(url: string): Promise<number> {
+  const body = await fetch(url.replace(HOST, '127.0.0.1')).then((answer) => answer.blob());
+  const packed = body.stream().pipeThrough(new CompressionStream('gzip'));
+  return (await new Response(packed).arrayBuffer()).byteLength;
+}

@@ -1,0 +1,175 @@
+/** What the page tells as it happens, and how true it is: against real members, some of which are stopped. */
+import { expect, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import { MAIN } from '../../support/cluster.js';
+import { pageRig } from '../../support/page-rig.js';
+import { freePorts } from '../../support/ports.js';
+
+const rig = pageRig();
+const SLOW_MS = 90_000;
+
+test('a fresh cluster says how to begin, and shows who does without a reload', async () => {
+  const { page } = await rig().open('now');
+  await page.getByText('Nobody has called in yet.').waitFor();
+  const command = await page.locator('.start .command code').innerText();
+  const [port = 0] = await freePorts(1);
+  const words = command.replaceAll('8000', String(port)).split(' ');
+  expect(words.slice(0, 3)).toEqual(['npx', '--no', 'rollcall']);
+  expect(MAIN).toMatch(/main\.js$/);
+  const started = rig().processes.start(...words.slice(3));
+  await page.getByText('The one service has what it needs.').waitFor();
+  started.kill('SIGTERM');
+  await started.ended;
+  // Nobody is left, so nothing is green: neither here, nor in the list, nor on its own page.
+  const problem = page.locator('.problem', { hasText: 'hello' });
+  await problem.waitFor();
+  await page.getByRole('link', { name: 'Services', exact: true }).first().click();
+  await page.locator('tr.broken', { hasText: 'hello' }).getByRole('link').click();
+  await page.locator('.head.service.broken').waitFor();
+  expect(await page.locator('.sign-well').count()).toBe(0);
+  const ending = page.locator('.command code', { hasText: '/services/hello' });
+  const { code } = await rig().processes.run(...(await ending.innerText()).split(' ').slice(1));
+  expect(code).toBe(0);
+  await page.goto(`${rig().address()}#now`);
+  await page.getByText('Nobody has called in yet.').waitFor();
+});
+
+test('who has lost a server reads it first, since when, and why', async () => {
+  const { client, processes, open } = rig();
+  for (const id of ['a', 'b']) await client.register('web', { port: 80 }, { id });
+  const killed = processes.start('register', 'web', '--port', '81', '--id', 'lost-81');
+  await killed.until(({ lines }) => (lines.length > 0 ? true : undefined));
+  await processes.run('services', 'set', 'web', '--expect', '3');
+  const { page } = await open('now');
+  await page.getByText('have what they need').or(page.getByText('has what it needs')).waitFor();
+  killed.kill('SIGKILL');
+  const problem = page.locator('.problem', { hasText: /web\D+2\D+3/ });
+  await problem.waitFor();
+  expect(await page.title()).toMatch(/^\(1\)/);
+  expect(await page.locator('.verdict.well').count()).toBe(0);
+  expect(await problem.innerText()).toMatch(/\d\d:\d\d:\d\d/);
+  await problem.click();
+  await page.locator('.left li', { hasText: 'disconnected' }).waitFor();
+  await page.getByRole('link', { name: /^Instances/ }).click();
+  expect(await page.locator('tr.gone').innerText()).toContain('lost-81');
+  await page.getByRole('link', { name: 'Services', exact: true }).first().click();
+  await page.locator('tr.broken', { hasText: /2\D+3 UP/ }).waitFor();
+  // Whoever misses it types its name.
+  await page.getByLabel(/^Find a service/).fill('lost-81');
+  await page.locator('.left li', { hasText: 'Its connection closed' }).waitFor();
+});
+
+test(
+  'a member that hangs is told from one that is quiet, and what it showed is marked as old',
+  async () => {
+    const { client, cluster, open } = rig();
+    await client.register('quiet', { port: 80 }, { id: 'a' });
+    const { page } = await open('services/quiet', { at: 'r2' });
+    const drain = page.getByRole('button', { name: 'Drain a' });
+    await drain.waitFor();
+    // Nothing happens for longer than a silence is borne: its signs of life keep it live.
+    await page.waitForTimeout(13_000);
+    expect(await page.getByText('Live', { exact: false }).first().isVisible()).toBe(true);
+    expect(await drain.isEnabled()).toBe(true);
+    const clock = page.locator('.live .detail');
+    const [before] = (await clock.innerText()).split(',');
+    await expect.poll(() => clock.innerText()).not.toContain(before);
+    cluster.signal('r2', 'SIGSTOP');
+    // What it said before has come: from here on the time that stands beside "Live" stands still, and soon the word goes.
+    await page.waitForTimeout(1_000);
+    const stopped = await clock.innerText();
+    await page.waitForTimeout(2_000);
+    expect(await clock.innerText()).toBe(stopped);
+    const notLive = page.getByText(/Not live since \d\d:\d\d:\d\d/);
+    await notLive.waitFor({ timeout: 6_000 });
+    expect(await notLive.innerText()).toContain(stopped.split(',')[0]);
+    expect(await drain.isDisabled()).toBe(true);
+    expect(await page.locator('main.old').count()).toBe(1);
+    const other = await page.getByRole('link', { name: 'r1', exact: true }).getAttribute('href');
+    expect(other).toMatch(/\/ui\/#services\/quiet$/);
+    await client.register('quiet', { port: 81 }, { id: 'meanwhile' });
+    cluster.signal('r2', 'SIGCONT');
+    await page.locator('main:not(.old)').waitFor();
+    await expect.poll(() => drain.isEnabled(), { timeout: 10_000 }).toBe(true);
+    const meanwhile = page.getByRole('button', { name: 'meanwhile', exact: true });
+    await meanwhile.waitFor();
+    expect(await meanwhile.count()).toBe(1);
+  },
+  SLOW_MS,
+);
+
+test(
+  'without a majority what was known can be read, and nothing can be pressed',
+  async () => {
+    const { client, cluster, open } = rig();
+    await client.register('held', { port: 80 }, { id: 'a' });
+    const { page } = await open('services/held');
+    const drain = page.getByRole('button', { name: 'Drain a' });
+    await drain.waitFor();
+    for (const name of ['r2', 'r3']) cluster.signal(name, 'SIGSTOP');
+    await page.getByText('r1 has no leader since').waitFor();
+    expect(await drain.isDisabled()).toBe(true);
+    await page.goto(rig().address());
+    await page.getByText('r1 has no leader since').waitFor();
+    await page
+      .getByText('r2 and r3 do not answer. What callers told them is missing here.')
+      .waitFor();
+    const { httpAddress } = cluster.member('r1');
+    const old = await fetch(`http://${httpAddress}/api/v1/services/held`);
+    expect([old.status, Number(old.headers.get('age')) > 0]).toEqual([200, true]);
+    // What works without a leader is advised, for those that do not answer; and the worst alarm has its colour.
+    const alarm = page.locator('.problem', { hasText: /r1\D+1\D+3/ });
+    const filter = `getComputedStyle(document.querySelector('.problems')).filter`;
+    expect(await page.evaluate(filter)).toBe('none');
+    await alarm.click();
+    const help = page.locator('.help');
+    await help.getByText('On the machine of r2 and of r3').waitFor();
+    expect(await help.innerText()).not.toContain('members remove');
+    for (const name of ['r2', 'r3']) cluster.signal(name, 'SIGCONT');
+    await page.getByText('r1 has no leader since').waitFor({ state: 'detached' });
+    await page.goto(`${rig().address()}#services/held`);
+    await expect.poll(() => drain.isEnabled()).toBe(true);
+  },
+  SLOW_MS,
+);
+
+test('a page that has slept shows nothing old as live, and then what happened meanwhile', async () => {
+  const { client, open } = rig();
+  await client.register('awake', { port: 80 }, { id: 'a' });
+  const { page } = await open('services');
+  await page.getByRole('link', { name: 'awake' }).waitFor();
+  // A browser without a screen never does it by itself.
+  const happens = (event: string) => page.evaluate(`document.dispatchEvent(new Event('${event}'))`);
+  await happens('freeze');
+  await client.register('meanwhile', { port: 80 }, { id: 'a' });
+  await expect.poll(() => page.locator('.live').innerText()).toBe('Not live');
+  expect(await page.getByRole('link', { name: 'meanwhile' }).count()).toBe(0);
+  await happens('resume');
+  await page.getByRole('link', { name: 'meanwhile' }).waitFor();
+  expect(await page.locator('.live').innerText()).toMatch(/^Live/);
+});
+
+test('how calls go is added up over callers, never averaged, and failures are exact', async () => {
+  const { client, cluster, open } = rig();
+  await client.register('called', { port: 80 }, { id: 'a' });
+  // Each caller tells another member. The mean of their medians would be a second, and that of their longest 1.3 s.
+  const told = { r1: [900, 4], r2: [60, 1_000], r3: [40, 2_000] } as const;
+  for (const [name, [count, ms]] of Object.entries(told)) {
+    const { clientAddress } = cluster.member(name);
+    const caller = connect(clientAddress, { tls: false, learnMembers: false });
+    const called = await caller.discover('called').ready();
+    for (let i = 0; i < count; i++) called.acquire().report(i % 100 === 0 ? 'error' : 'ok', ms);
+    await caller.close();
+  }
+  const { page } = await open('services/called');
+  await page.getByText('as 3 callers tell').waitFor();
+  const figure = async (name: string) =>
+    page.locator('.numbers div', { hasText: name }).locator('dd').innerText();
+  expect(await figure('failed (1.1')).toBe('11');
+  // A step of the histogram is a fourth of an octave.
+  const median = Number.parseFloat(await figure('median'));
+  expect(median).toBeGreaterThanOrEqual(4);
+  expect(median).toBeLessThanOrEqual(4 * 2 ** 0.25);
+  expect(await figure('99 % within')).toBe('2 s');
+  expect(await figure('slowest')).toBe('2 s');
+});

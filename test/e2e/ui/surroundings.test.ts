@@ -1,0 +1,166 @@
+/** What stands between the page and its member, and beside it: proxies, other tabs, other people's links. */
+import { createServer, request, type Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { buffer } from 'node:stream/consumers';
+import { expect, onTestFinished, test } from 'vitest';
+import { launchBrowser, visit } from '../../support/browser.js';
+import { pageRig } from '../../support/page-rig.js';
+
+const rig = pageRig();
+
+/** nginx bears a minute. */
+const SILENCE_MS = 5_000;
+
+/**
+ * As nginx with `proxy_pass`: it holds an answer back until it has all of it, unless the answer forbids that, and cuts off a member that is
+ * silent for long. The prefix goes, or stays for the member to take away.
+ */
+async function proxyAt(prefix: string, target: string, keepsPrefix = false): Promise<string> {
+  const server: Server = createServer((asked, answer) => {
+    if (!asked.url!.startsWith(prefix)) return void answer.writeHead(418).end();
+    const { hostname: host, port } = new URL(`http://${target}`);
+    const path = keepsPrefix ? asked.url! : `/${asked.url!.slice(prefix.length)}`;
+    const headers = { ...asked.headers, 'x-forwarded-for': '10.1.2.3' };
+    const passed = request({ host, port, path, method: asked.method, headers }, (got) => {
+      answer.writeHead(got.statusCode!, got.headers);
+      if (got.headers['x-accel-buffering'] === 'no') got.pipe(answer);
+      else
+        buffer(got).then(
+          (all) => answer.end(all),
+          () => answer.destroy(),
+        );
+    });
+    passed.setTimeout(SILENCE_MS, () => passed.destroy());
+    passed.on('error', () => answer.destroy());
+    answer.on('close', () => passed.destroy());
+    asked.pipe(passed);
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  onTestFinished(() => {
+    server.closeAllConnections();
+    server.close();
+  });
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}${prefix}`;
+}
+
+test.each([
+  ['takes its prefix away', false, 'a'],
+  ['leaves its prefix', true, 'b'],
+])(
+  'behind a proxy that %s, and after a refresh, nothing is asked for outside it',
+  async (_, keepsPrefix, id) => {
+    const { client, cluster, open } = rig();
+    await client.register('web', { port: 80 }, { id });
+    const address = await proxyAt('/a/b/', cluster.member('r1').httpAddress, keepsPrefix);
+    // Without the last slash as well.
+    const { page, requests, complaints } = await open(`${address}ui`);
+    await page.getByText('has what it needs').waitFor();
+    for (const place of ['services', 'services/web', 'events', 'cluster']) {
+      await page.goto(`${address}ui/#${place}`);
+      await page.reload();
+      await page.locator('h1').waitFor();
+    }
+    expect(complaints).toEqual([]);
+    expect(requests.filter((url) => !url.startsWith(address))).toEqual([]);
+    // Who comes through a proxy is not on the member's own machine.
+    await page.goto(`${address}ui/#services/web`);
+    await page.getByRole('button', { name: id, exact: true }).waitFor();
+    expect(await page.getByRole('button', { name: /^Drain/ }).count()).toBe(0);
+    await page.goto(`${address}ui/#values`);
+    await page.getByText('You may not see this from here.').waitFor();
+    expect(await page.locator('body').innerText()).not.toContain('`');
+    await page.goto(`${address}ui/#cluster`);
+    await page.getByRole('heading', { name: 'Cluster' }).waitFor();
+  },
+);
+
+test('ten pages of one browser all show what is there, and what changes, and the last one can act', async () => {
+  const { client, address } = rig();
+  const browser = await launchBrowser();
+  onTestFinished(() => browser.close());
+  const { page: first } = await visit(browser, `${address()}#services`);
+  const pages = [first];
+  for (let i = 1; i < 10; i++) {
+    const page = await first.context().newPage();
+    await page.goto(`${address()}#services`);
+    await page.getByRole('heading', { name: 'Services' }).waitFor();
+    pages.push(page);
+  }
+  for (const id of ['a', 'b']) await client.register('latecomer', { port: 80 }, { id });
+  for (const page of pages) await page.getByRole('link', { name: 'latecomer' }).waitFor();
+  const last = pages.at(-1)!;
+  await last.getByRole('link', { name: 'latecomer' }).click();
+  await last.getByRole('button', { name: 'Drain a' }).click();
+  await last.getByLabel('Reason').fill('test');
+  await last.getByRole('dialog').getByRole('button', { name: 'Drain a' }).click();
+  await last.getByText(/latecomer\/a is drained/).waitFor();
+});
+
+test('a link shows the same to somebody else, and back goes back', async () => {
+  const { client, open } = rig();
+  for (const id of ['x1', 'x2', 'y1']) await client.register('linked', { port: 80 }, { id });
+  const { page } = await open('services');
+  await page.getByRole('link', { name: 'linked' }).click();
+  await page.getByLabel('Find by name, address or tag').fill('x');
+  await page.getByRole('button', { name: 'y1', exact: true }).waitFor({ state: 'detached' });
+  await page.getByRole('button', { name: 'x2', exact: true }).click();
+  await page.locator('tr.opened').waitFor();
+  const { page: other } = await open('now');
+  await other.goto(page.url());
+  await other.locator('tr.opened').waitFor();
+  const main = (one: typeof page) => one.locator('main th[scope=row]').allInnerTexts();
+  expect(await main(other)).toEqual(await main(page));
+  await page.goBack();
+  await page.getByRole('heading', { name: 'Services' }).waitFor();
+});
+
+test('times follow one switch, and copying works without a secure address', async () => {
+  const { client, open } = rig();
+  await client.register('timed', { port: 4_711 }, { id: 'a' });
+  const { page } = await open('now', { timezoneId: 'Asia/Kolkata' });
+  await page.addInitScript('delete Navigator.prototype.clipboard');
+  await page.goto(`${rig().address()}#services/timed?open=a`);
+  await page.reload();
+  const joined = page.locator('.facts div', { hasText: 'Joined' }).locator('time');
+  const moment = new Date((await joined.getAttribute('datetime'))!);
+  const inZone = (timeZone: string) =>
+    moment.toLocaleTimeString('en-GB', { timeZone, hourCycle: 'h23' });
+  expect(await joined.innerText()).toBe(inZone('Asia/Kolkata'));
+  await page.getByLabel('Settings of this page').click();
+  await page.getByLabel('Local, Asia/').waitFor();
+  await page.getByLabel('UTC', { exact: true }).check();
+  expect(await joined.innerText()).toBe(inZone('UTC'));
+  await page.keyboard.press('Escape');
+  const field = page.getByLabel('Find by name, address or tag');
+  const { instances } = await client.instances('timed');
+  const { url, address } = instances[0]!;
+  const copies = { 'Copy Address': `${address}:4711`, 'Copy names': 'a', 'Copy URLs': url };
+  for (const [button, text] of Object.entries(copies)) {
+    await page.getByRole('button', { name: button }).click();
+    await field.fill('');
+    await page.keyboard.press('Control+V');
+    expect(await field.inputValue()).toBe(text);
+    await field.fill('');
+  }
+  await client.create('/copied', 'port = 80  \n\n{');
+  await page.goto(`${rig().address()}#values/copied`);
+  await page.getByRole('button', { name: 'Copy the value' }).click();
+  await page.evaluate(`document.body.append(document.createElement('textarea'))`);
+  await page.locator('body > textarea').focus();
+  await page.keyboard.press('Control+V');
+  expect(await page.locator('body > textarea').inputValue()).toBe('port = 80  \n\n{');
+});
+
+test('a change comes through a proxy that holds answers back, also after a silence longer than it bears', async () => {
+  const { client, cluster, open } = rig();
+  const address = await proxyAt('/a/b/', cluster.member('r1').httpAddress);
+  const { page, requests } = await open(`${address}ui/#services`);
+  await page.getByRole('heading', { name: 'Services' }).waitFor();
+  const views = () => requests.filter((url) => url.includes('/views/')).length;
+  const before = views();
+  await page.waitForTimeout(3 * SILENCE_MS);
+  await client.register('after-silence', { port: 80 }, { id: 'a' });
+  await page.getByRole('link', { name: 'after-silence' }).waitFor();
+  // It came with the stream that was there: neither held back nor cut off.
+  expect(views()).toBe(before);
+});

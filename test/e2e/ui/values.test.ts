@@ -1,0 +1,204 @@
+/** Values as people change them: nothing is overwritten that nobody saw, and every byte stays that nobody meant to change. */
+import { readFile } from 'node:fs/promises';
+import type { Page } from 'playwright-core';
+import { expect, test } from 'vitest';
+import { PAGE_FILE_BYTES_MAX } from '../../../src/types/limits.js';
+import { accessProblems } from '../../support/browser.js';
+import { pageRig } from '../../support/page-rig.js';
+
+const rig = pageRig();
+const KEPT_MS = 10_500;
+
+async function save(page: Page, reason = ''): Promise<void> {
+  await page.getByRole('button', { name: 'See the difference, and save' }).click();
+  const question = page.getByRole('dialog');
+  await question.getByLabel(/^Reason/).fill(reason);
+  await question.getByRole('button', { name: /^(Save|Create)/ }).click();
+  await question.waitFor({ state: 'detached' });
+}
+
+test('a value is written, changed with its difference and reason, compared and restored', async () => {
+  const { client, open } = rig();
+  const { page, complaints } = await open('values');
+  await page.getByRole('button', { name: 'New value' }).click();
+  await page.getByLabel('Path of the new value').fill('/config/limits');
+  await page.keyboard.press('Enter');
+  await page.getByRole('textbox', { name: /is to hold/ }).fill('{"rps": 100}');
+  await page.getByText('Valid JSON').waitFor();
+  await save(page);
+  // What stood for less is not kept.
+  await page.waitForTimeout(KEPT_MS);
+  await page.getByRole('button', { name: 'Edit' }).click();
+  await page.getByRole('textbox', { name: /is to hold/ }).fill('{"rps": 200');
+  await page.getByText('Valid JSON').waitFor({ state: 'detached' });
+  await page.getByRole('textbox', { name: /is to hold/ }).fill('{"rps": 200}');
+  await save(page, 'Black Friday');
+  await page.locator('.past', { hasText: 'Black Friday' }).waitFor();
+  await page.getByRole('link', { name: /^Compare/ }).click();
+  await page.locator('.side.old', { hasText: '"rps": 100' }).waitFor();
+  await page.locator('.side.new', { hasText: '"rps": 200' }).waitFor();
+  await page.getByRole('button', { name: /^Restore/ }).click();
+  await page
+    .getByRole('dialog')
+    .getByRole('button', { name: /^Restore version/ })
+    .click();
+  await page.getByText('is as it was in version').waitFor();
+  expect(String((await client.get('/config/limits'))?.data)).toBe('{"rps": 100}');
+  expect(complaints).toEqual([]);
+});
+
+test('whoever is outrun is told by whom, and keeps his text', async () => {
+  const { client, open } = rig();
+  await client.create('/shared', 'one');
+  const { page } = await open('values/shared');
+  await page.getByRole('button', { name: 'Edit' }).click();
+  await page.getByRole('textbox', { name: /is to hold/ }).fill('mine');
+  await client.set('/shared', 'theirs');
+  await page.getByText('while you were writing').waitFor();
+  expect(await page.getByRole('button', { name: /See the difference/ }).isDisabled()).toBe(true);
+  expect(await page.getByRole('textbox', { name: /is to hold/ }).inputValue()).toBe('mine');
+  // Nor does it go with the page, unless he says so.
+  const asking = page.waitForEvent('dialog');
+  await page.close({ runBeforeUnload: true });
+  const question = await asking;
+  expect(question.type()).toBe('beforeunload');
+  await question.dismiss();
+  await page.getByRole('button', { name: /go on from version/ }).click();
+  await save(page);
+  expect(String((await client.get('/shared'))?.data)).toBe('mine');
+});
+
+test('bytes stay as they are: line ends, blanks, and what is no text', async () => {
+  const { client, open } = rig();
+  await client.create('/windows', 'a = 1  \r\nb = 2');
+  const { page } = await open('values/windows');
+  expect(await page.locator('.blanks').count()).toBe(1);
+  await page.getByRole('button', { name: 'Edit' }).click();
+  expect(await page.getByRole('button', { name: /See the difference/ }).isDisabled()).toBe(true);
+  await page.getByRole('textbox', { name: /is to hold/ }).fill('a = 1  \nb = 3');
+  await save(page);
+  expect(String((await client.get('/windows'))?.data)).toBe('a = 1  \r\nb = 3');
+  const line = `${'x'.repeat(1_022)} \n`;
+  await client.create('/long', line.repeat(1_024).slice(0, -1));
+  await page.goto(`${rig().address()}#values/long`);
+  await page.getByRole('button', { name: 'Edit' }).click();
+  // It is as it was, so there is nothing to save.
+  expect(await page.getByRole('textbox', { name: /is to hold/ }).inputValue()).toHaveLength(
+    2 ** 20 - 1,
+  );
+  expect(await page.getByRole('button', { name: /See the difference/ }).isDisabled()).toBe(true);
+  await page.getByRole('button', { name: 'Close' }).last().click();
+  await client.create('/bytes', Uint8Array.of(0xff, 0, 1));
+  await page.goto(`${rig().address()}#values/bytes`);
+  await page.getByText('ff 00 01').waitFor();
+  expect(await page.getByRole('button', { name: 'Edit' }).count()).toBe(0);
+});
+
+test('what is deleted is named, and its neighbour stays', async () => {
+  const { client, open } = rig();
+  for (const path of ['/t', '/t/test', '/t/test/a', '/t/test2']) await client.create(path, 'x');
+  const { page } = await open('values/t/test');
+  await page.getByRole('button', { name: 'Delete' }).click();
+  const question = page.getByRole('dialog');
+  await question.getByLabel(/^Type/).fill('test');
+  await question.getByRole('button', { name: /^Delete/ }).click();
+  await page.getByText('2 values deleted').waitFor();
+  expect(await client.get('/t/test')).toBeUndefined();
+  expect(await client.get('/t/test2')).toBeDefined();
+});
+
+/** Whatever a button of the page saves as a file. */
+async function savedBy(page: Page, button: string): Promise<{ name: string; text: string }> {
+  const saving = page.waitForEvent('download');
+  await page.getByRole('button', { name: button, exact: true }).click();
+  const saved = await saving;
+  return { name: saved.suggestedFilename(), text: await readFile(await saved.path(), 'utf8') };
+}
+
+const chooseFile = (page: Page, name: string, text: string) =>
+  page
+    .getByLabel('Import a file of values')
+    .setInputFiles({ name, mimeType: 'application/jsonl', buffer: Buffer.from(text) });
+
+test('values go into a file and come back equal, by the page and by the command', async () => {
+  const { client, processes, open } = rig();
+  const bytes = Uint8Array.of(0xff, 0, 1);
+  await client.create('/moved/deep/limits', '{"rps": 100}  \r\n', { parents: true });
+  await client.create('/moved/bytes', bytes);
+  await client.create('/moved2', 'stays');
+  const { page } = await open('values/moved');
+  const { name, text } = await savedBy(page, 'Export');
+  expect(name).toBe('moved.jsonl');
+  const byCommand = await processes.run('tree', 'export', '/moved');
+  expect(text.trim()).toBe(byCommand.out.trim());
+  await client.delete('/moved', { recursive: true });
+  await page.goto(`${rig().address()}#values`);
+  await chooseFile(page, name, text);
+  const question = page.getByRole('dialog');
+  await question.getByText('4 new, 0 differ, 0 are the same.').waitFor();
+  expect(await question.innerText()).toContain('rollcall tree import moved.jsonl');
+  expect(await accessProblems(page)).toEqual([]);
+  await question.getByRole('button', { name: 'Import 4 values' }).click();
+  await page.getByText('4 values imported.').waitFor();
+  expect(String((await client.get('/moved/deep/limits'))?.data)).toBe('{"rps": 100}  \r\n');
+  expect(Uint8Array.from((await client.get('/moved/bytes'))!.data)).toEqual(bytes);
+  // Whoever has all of it is asked nothing.
+  await chooseFile(page, name, byCommand.out);
+  await page.getByText('All 4 values of moved.jsonl are there already.').waitFor();
+  await page.getByRole('button', { name: 'Undo' }).click();
+  await page.getByText('4 values as before the import.').waitFor();
+  expect(await client.get('/moved')).toBeUndefined();
+  expect(String((await client.get('/moved2'))?.data)).toBe('stays');
+});
+
+test('an import shows what differs, leaves it unless told otherwise, and can be undone', async () => {
+  const { client, open } = rig();
+  await client.create('/staged', '');
+  await client.create('/staged/differs', 'old');
+  await client.create('/staged/same', 'x');
+  const lines = [
+    { path: '/staged/differs', data: 'new' },
+    { path: '/staged/same', data: 'x' },
+    { path: '/staged/fresh/below', data: 'y' },
+    { path: '/staged/secret', data: 'z', acl: ['world:anyone:r'] },
+  ];
+  const text = lines.map((line) => JSON.stringify(line)).join('\n');
+  const { page, complaints } = await open('values');
+  const question = page.getByRole('dialog');
+  const valueAt = async (path: string) => String((await client.get(path))?.data);
+  await chooseFile(page, 'prod.jsonl', `${text}\n{"path": 7}`);
+  await page.getByText('Line 5 is no value: it has no path.').waitFor();
+  await chooseFile(page, 'prod.jsonl', text);
+  await question.getByText('2 new, 1 differs, 1 is the same.').waitFor();
+  await question.getByText('which only the command can write: /staged/secret').waitFor();
+  await question.locator('.side.old', { hasText: 'old' }).waitFor();
+  await question.locator('.side.new', { hasText: 'new' }).waitFor();
+  await question.getByRole('button', { name: 'Import 2 values' }).click();
+  await question.waitFor({ state: 'detached' });
+  expect(await valueAt('/staged/fresh/below')).toBe('y');
+  expect(await valueAt('/staged/differs')).toBe('old');
+  await chooseFile(page, 'prod.jsonl', text);
+  await question.getByLabel('Those that differ').selectOption('are replaced');
+  expect(await question.innerText()).toContain('rollcall tree import prod.jsonl --overwrite');
+  await question.getByRole('button', { name: 'Import 1 value' }).click();
+  await page.getByText('1 value imported.').waitFor();
+  expect(await valueAt('/staged/differs')).toBe('new');
+  await page.getByRole('button', { name: 'Undo' }).last().click();
+  await expect.poll(() => valueAt('/staged/differs')).toBe('old');
+  expect(await client.get('/staged/secret')).toBeUndefined();
+  expect(complaints.filter((text) => !text.includes('404'))).toEqual([]);
+});
+
+/** It named the export of what stands there already. */
+test('an import into more than the page can compare says by which command it goes', async () => {
+  const { client, open } = rig();
+  await client.create('/huge', '');
+  const { page } = await open('values');
+  const node = { path: '/huge', data: 'A'.repeat(PAGE_FILE_BYTES_MAX / 8), stat: {} };
+  await page.route(/\/values\/huge\?/, (route) =>
+    route.fulfill({ json: { nodes: [node], nextAfter: '/huge' } }),
+  );
+  await chooseFile(page, 'huge.jsonl', '{"path": "/huge"}');
+  const told = await page.getByText('In a terminal:').innerText();
+  expect(told).toContain('rollcall tree import huge.jsonl');
+});

@@ -1,0 +1,20 @@
+/** `rollcall backup save` takes the backup of whichever member answers. */
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
+import { expect, onTestFinished, test } from 'vitest';
+import { fetchBackup } from '../../../src/cli/backup/save.js';
+import { startTestCluster } from '../../../src/testing/index.js';
+
+test('a member that hangs is left for the next one', async () => {
+  const cluster = await startTestCluster({ members: 1 });
+  onTestFinished(() => cluster.close());
+  // The kernel takes connections for a process that hangs.
+  const hung = createServer((socket) => void socket.on('error', () => {})).listen(0, '127.0.0.1');
+  onTestFinished(() => void hung.close());
+  await once(hung, 'listening');
+  const endpoints = [`127.0.0.1:${(hung.address() as AddressInfo).port}`, ...cluster.endpoints];
+  let bytes = 0;
+  for await (const block of fetchBackup(endpoints, new AbortController().signal))
+    bytes += block.length;
+  expect(bytes).toBeGreaterThan(0);
+});

@@ -1,0 +1,237 @@
+import { spawn } from 'node:child_process';
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { UsageError } from '../../../../src/cli/errors.js';
+import {
+  BASE_PORT,
+  checkPortsFree,
+  planGuests,
+  planMembers,
+  Supervised,
+  type SupervisedOptions,
+  writeEndpointFile,
+} from '../../../../src/cli/local-cluster.js';
+import { GUEST_DOORS } from '../../../../src/doors/list.js';
+import { startTestCluster } from '../../../../src/testing/index.js';
+import { redact } from '../../../support/redact.js';
+
+function temporaryFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  return folder;
+}
+
+/** The line about the ZooKeeper listener, without `port` and the suggested free port. */
+function zooKeeperLine(lines: readonly string[], port: number): string {
+  const line = lines.find((each) => each.includes('ZooKeeper')) ?? '';
+  return redact(line, { free: /(?<=--zookeeper-port )\d+/g, port });
+}
+
+/** Lines and exits of a program given as text, in the order of their coming. */
+function supervise(program: string, options: Partial<SupervisedOptions> = {}) {
+  const seen: string[] = [];
+  const waiting: (() => void)[] = [];
+  const see = (what: string) => {
+    seen.push(what);
+    for (const wake of waiting.splice(0)) wake();
+  };
+  const child = new Supervised({
+    name: 'child',
+    args: ['-e', program],
+    onLine: see,
+    onExit: (how, delayMs) => see(`${how} ${delayMs}`),
+    ...options,
+  });
+  onTestFinished(() => child.stop('SIGKILL'));
+  const count = async (n: number) => {
+    while (seen.length < n) await new Promise<void>((wake) => waiting.push(wake));
+    return seen;
+  };
+  return { child, count };
+}
+
+test('members of a local cluster are ten ports apart', () => {
+  expect(planMembers(3, 8655).map(({ ports }) => Object.values(ports).join())).toEqual([
+    '8655,8656,8657',
+    '8665,8666,8667',
+    '8675,8676,8677',
+  ]);
+  const [, second] = planMembers(3, 9000, { zookeeper: 2181 });
+  const ports = { client: 9010, peer: 9011, http: 9012, zookeeper: 2182 };
+  expect(second).toEqual({ name: 'r2', ports });
+});
+
+/** A port that is taken while the others of its plan are free: tests beside this one take some too. */
+async function portAloneInUse(): Promise<number> {
+  for (;;) {
+    const server = createServer().listen(0, '127.0.0.1');
+    onTestFinished(() => void server.close());
+    await once(server, 'listening');
+    const { port } = server.address() as AddressInfo;
+    const others = planMembers(3, port - 11).flatMap(({ ports }) => Object.values(ports));
+    const isFree = await Promise.all(others.map((other) => other === port || canListen(other)));
+    if (isFree.every(Boolean)) return port;
+  }
+}
+
+async function canListen(port: number): Promise<boolean> {
+  const probe = createServer();
+  const settled = new Promise<boolean>((resolve) => {
+    probe.once('error', () => resolve(false));
+    probe.listen(port, '127.0.0.1', () => resolve(true));
+  });
+  const isFree = await settled;
+  probe.close();
+  return isFree;
+}
+
+test('a port in use is named, with a base that is free', async () => {
+  const port = await portAloneInUse();
+  const error = await checkPortsFree(3, port - 11).catch((reason: unknown) => reason);
+  expect(error).toBeInstanceOf(UsageError);
+  expect(redact((error as UsageError).message, { port })).toMatchInlineSnapshot(
+    `"port <port> is in use"`,
+  );
+  expect((error as UsageError).remedy).toMatch(/--base-port \d+$/);
+});
+
+test('a port for ZooKeeper’s clients that is in use is named, with others that are free', async () => {
+  const port = await portAloneInUse();
+  const place = { members: 3, basePort: BASE_PORT };
+  const error = await planGuests(place, { zookeeper: port - 1 }).catch((reason: unknown) => reason);
+  expect(error).toBeInstanceOf(UsageError);
+  expect(redact((error as UsageError).message, { port })).toMatchInlineSnapshot(
+    `"port <port>, for ZooKeeper's clients, is in use"`,
+  );
+  expect((error as UsageError).remedy).toMatch(/--zookeeper-port \d+$/);
+});
+
+test('doors for guests that nobody asked for open as far from their usual ports as the cluster, where those are free', async () => {
+  const port = await portAloneInUse();
+  const usual = GUEST_DOORS.find(({ name }) => name === 'zookeeper')!.port;
+  const at = (zookeeper: number) =>
+    planGuests({ members: 1, basePort: BASE_PORT + zookeeper - usual }, {});
+  const { ports, closed } = await at(port + 1);
+  expect({ ports, closed }).toMatchObject({ ports: { zookeeper: port + 1 } });
+  const beside = await at(port);
+  expect(beside.ports.zookeeper).toBeUndefined();
+  expect(zooKeeperLine(beside.closed, port)).toMatchInlineSnapshot(
+    `"closed to ZooKeeper's clients: port <port> is in use; another one: --zookeeper-port <free>"`,
+  );
+  expect(zooKeeperLine((await at(0)).closed, 0)).toMatchInlineSnapshot(
+    `"closed to ZooKeeper's clients: port <port> does not exist; another one: --zookeeper-port <free>"`,
+  );
+  // It looked for another one above the last port there is, without end.
+  const { closed: high } = await at(70_000);
+  expect(high).toContainEqual(expect.stringMatching(/70000.*--zookeeper-port \d{4,5}$/));
+  expect(zooKeeperLine(high, 70_000)).toMatchInlineSnapshot(
+    `"closed to ZooKeeper's clients: port <port> does not exist; another one: --zookeeper-port <free>"`,
+  );
+});
+
+test('no two doors of a local cluster get the same port: the one that was asked for has it', async () => {
+  const beside = await portAloneInUse();
+  const usual = GUEST_DOORS.find(({ name }) => name === 'zookeeper')!.port;
+  const place = { members: 1, basePort: BASE_PORT + beside + 1 - usual };
+  const { ports, closed } = await planGuests(place, { eureka: beside + 1 });
+  expect(ports).toMatchObject({ eureka: beside + 1 });
+  expect(ports.zookeeper).toBeUndefined();
+  expect(zooKeeperLine(closed, beside + 1)).toMatchInlineSnapshot(
+    `"closed to ZooKeeper's clients: port <port> has another use in this cluster; another one: --zookeeper-port <free>"`,
+  );
+  const own = planGuests({ members: 1, basePort: BASE_PORT }, { zookeeper: BASE_PORT });
+  await expect(own).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[UsageError: port 8655, for ZooKeeper's clients, has another use in this cluster]`,
+  );
+});
+
+test('a port for guests that only takes packets is in use, too', async () => {
+  const port = await portAloneInUse();
+  const socket = createSocket('udp4').bind(port + 1, '127.0.0.1');
+  onTestFinished(() => void socket.close());
+  await once(socket, 'listening');
+  const place = { members: 1, basePort: BASE_PORT };
+  const error = await planGuests(place, { dns: port + 1 }).catch((reason: unknown) => reason);
+  expect(redact((error as UsageError).message, { port: port + 1 })).toMatchInlineSnapshot(
+    `"port <port>, for questions over DNS, is in use"`,
+  );
+});
+
+test('the endpoint file goes with its writer', async () => {
+  const folder = temporaryFolder();
+  const path = join(folder, '.rollcall', 'endpoint');
+  const file = await writeEndpointFile(folder, '127.0.0.1:8655');
+  expect(readFileSync(path, 'utf8')).toBe('127.0.0.1:8655\n');
+  file.remove();
+  expect(existsSync(join(folder, '.rollcall'))).toBe(false);
+});
+
+test('an endpoint file that another cluster wrote since stays', async () => {
+  const folder = temporaryFolder();
+  const path = join(folder, '.rollcall', 'endpoint');
+  const file = await writeEndpointFile(folder, '127.0.0.1:8655');
+  writeFileSync(path, '127.0.0.1:9000\n');
+  file.remove();
+  expect(readFileSync(path, 'utf8')).toBe('127.0.0.1:9000\n');
+});
+
+test('the endpoint file of a cluster that runs is not taken over, and that of one that is gone is', async () => {
+  const folder = temporaryFolder();
+  const path = join(folder, '.rollcall', 'endpoint');
+  const first = await startTestCluster({ members: 1 });
+  onTestFinished(() => first.close());
+  const own = await writeEndpointFile(folder, first.endpoints.join());
+  const written = readFileSync(path, 'utf8');
+  const second = await writeEndpointFile(folder, '127.0.0.1:1');
+  expect(second.problem).toMatch(/ROLLCALL_ENDPOINTS=127\.0\.0\.1:1$/);
+  second.remove();
+  expect(readFileSync(path, 'utf8')).toBe(written);
+  // Started again with more members, where it was: what answers there is itself.
+  const grown = `${first.endpoints.join()},127.0.0.1:1`;
+  expect((await writeEndpointFile(folder, grown)).problem).toBeUndefined();
+  await first.close();
+  own.remove();
+  const third = await writeEndpointFile(folder, '127.0.0.1:2');
+  expect(third.problem).toBeUndefined();
+  expect(readFileSync(path, 'utf8')).toBe('127.0.0.1:2\n');
+});
+
+test('a child that dies is started again, later each time', async () => {
+  const { child, count } = supervise('process.exit(7)');
+  child.start();
+  expect((await count(3)).slice(0, 3)).toEqual(['exit 7 250', 'exit 7 500', 'exit 7 1000']);
+});
+
+test('a child that was told to stop stays stopped', async () => {
+  const { child, count } = supervise('console.log("up"); setInterval(() => {}, 1000)');
+  child.start();
+  await count(1);
+  await child.stop();
+  expect(await count(2)).toEqual(['up', 'SIGTERM undefined']);
+  child.start();
+  expect(child.pid).toBeUndefined();
+});
+
+test('a child sees its input end when the supervisor is killed', async () => {
+  const folder = temporaryFolder();
+  const marker = join(folder, 'ended');
+  const waits = `process.stdin.resume().on('close', () =>
+    require('fs').writeFileSync(${JSON.stringify(marker)}, 'yes')); console.log('up')`;
+  const parent = spawn(process.execPath, [
+    '-e',
+    `const child = require('child_process').spawn(process.execPath, ['-e', ${JSON.stringify(waits)}],
+      { stdio: ['pipe', 'inherit', 'inherit'], detached: true });`,
+  ]);
+  onTestFinished(() => void parent.kill('SIGKILL'));
+  await once(parent.stdout, 'data');
+  const closed = once(parent.stdout, 'end');
+  parent.stdout.resume();
+  parent.kill('SIGKILL');
+  await closed;
+  expect(readFileSync(marker, 'utf8')).toBe('yes');
+});

@@ -1,0 +1,228 @@
+/** What a Kubernetes says of its Services, as it was seen at version 1.34, is read as its users mean it. */
+import type { ServerResponse } from 'node:http';
+import { expect, test } from 'vitest';
+import { KubernetesSource, type Slice, Slices } from '../../../../src/cli/mirror/kubernetes-source.js';
+import { mentioning } from '../../../support/errors.js';
+import { httpServer } from '../../../support/cli/check/servers.js';
+
+const SERVICE = 'kubernetes.io/service-name';
+const UP = { ready: true, serving: true, terminating: false };
+const pod = (
+  name: string,
+  address: string,
+  conditions: object | null = UP,
+  uid = '5f0c3a1b-77',
+) => ({
+  ...{ addresses: [address], conditions, zone: 'a' },
+  targetRef: { kind: 'Pod', name, uid },
+});
+
+function slice(name: string, endpoints: Slice['endpoints'], more: Partial<Slice> = {}): Slice {
+  const metadata = {
+    ...{ name, namespace: 'shop', resourceVersion: '1' },
+    labels: { [SERVICE]: 'web', team: 'blue', 'helm.sh/chart': 'web-1' },
+  };
+  const ports = [{ name: 'http', port: 8080, protocol: 'TCP' }];
+  return { metadata, addressType: 'IPv4', endpoints: endpoints ?? null, ports, ...more };
+}
+
+function read(...slices: readonly Slice[]) {
+  const all = new Slices(false);
+  all.replace(slices);
+  return all.list();
+}
+
+const seen = (...slices: readonly Slice[]): string =>
+  read(...slices)
+    .instances.map(({ address, port, state }) => `${address}:${port} ${state}`)
+    .join();
+
+test('a pod has its own id, also one of a StatefulSet that was started again', () => {
+  const { instances, unusable } = read(slice('web-x', [pod('web-0', '10.0.0.1')]));
+  expect(instances).toMatchObject([
+    {
+      ...{ service: 'web', id: 'web-0-5f0c3a1b', address: '10.0.0.1', port: 8080, zone: 'a' },
+      ...{ protocol: 'http', ports: { http: 8080 }, tags: { team: 'blue' }, state: 'UP' },
+    },
+  ]);
+  expect(unusable).toEqual([]);
+  const next = read(slice('web-x', [pod('web-0', '10.0.0.2', UP, '99aa00ff-12')]));
+  expect(next.instances[0]!.id).toBe('web-0-99aa00ff');
+});
+
+test.each<[string, object | null, string]>([
+  ['is ready', UP, 'UP'],
+  ['starts', { ready: false, serving: false, terminating: false }, 'STARTING'],
+  ['ends, and serves still', { ready: false, serving: true, terminating: true }, 'DRAINING'],
+  ['ends', { ready: false, serving: false, terminating: true }, 'DRAINING'],
+  ['starts, and is published', { ready: true, serving: false, terminating: false }, 'STARTING'],
+  ['ends, and is published', { ready: true, serving: true, terminating: true }, 'DRAINING'],
+  ['says only that it is ready', { ready: true }, 'UP'],
+  ['says nothing', {}, 'UP'],
+  ['has no conditions', null, 'UP'],
+])('a pod that %s', (_, conditions, state) => {
+  expect(seen(slice('web-x', [pod('web-0', '10.0.0.1', conditions)]))).toBe(
+    `10.0.0.1:8080 ${state}`,
+  );
+});
+
+test('a pod that is in two slices for a moment counts once, and each slice has ports of its own', () => {
+  const one = slice('web-x', [pod('web-0', '10.0.0.1'), pod('web-1', '10.0.0.2')]);
+  const other = slice('web-y', [pod('web-1', '10.0.0.2')]);
+  const ports = [{ name: 'http', port: 9090 }];
+  const third = slice('web-z', [pod('web-2', '10.0.0.3')], { ports });
+  expect(seen(one, other, third)).toBe('10.0.0.1:8080 UP,10.0.0.2:8080 UP,10.0.0.3:9090 UP');
+});
+
+test('of two hands that write down the same address, the one that says less does not count', () => {
+  const starting = { addresses: ['10.0.0.1'], conditions: { ready: false } };
+  const [byHand, copied] = [
+    slice('web-x', [starting]),
+    slice('web-y', [{ addresses: ['10.0.0.1'] }]),
+  ];
+  expect(seen(byHand, copied)).toBe('10.0.0.1:8080 UP');
+  expect(seen(copied, byHand)).toBe('10.0.0.1:8080 UP');
+});
+
+test('a pod with addresses of both families counts once; one with IPv6 alone counts, too', () => {
+  const ipv4 = slice('web-x', [pod('web-0', '10.0.0.1')]);
+  const ipv6 = slice('web-y', [pod('web-0', 'fd00::1')], { addressType: 'IPv6' });
+  expect(seen(ipv6, ipv4)).toBe('10.0.0.1:8080 UP');
+  expect(seen(ipv6)).toBe('fd00::1:8080 UP');
+});
+
+test.each<[string, NonNullable<Slice['ports']>, object]>([
+  ['one without a name', [{ name: '', port: 80 }], { port: 80, protocol: 'http', ports: {} }],
+  [
+    'several in any order',
+    [
+      { name: 'metrics', port: 9100 },
+      { name: 'grpc-api', port: 50051 },
+      { name: 'dns', port: 53, protocol: 'UDP' },
+    ],
+    { port: 50051, protocol: 'grpc', ports: { metrics: 9100, 'grpc-api': 50051 } },
+  ],
+  [
+    'a protocol that is said',
+    [{ name: 'web', port: 443, appProtocol: 'https' }],
+    { protocol: 'https' },
+  ],
+  ['HTTP/2', [{ name: 'web', port: 80, appProtocol: 'kubernetes.io/h2c' }], { protocol: 'http' }],
+  ['websockets', [{ name: 'a', port: 80, appProtocol: 'kubernetes.io/wss' }], { protocol: 'wss' }],
+])('ports: %s', (_, ports, wanted) => {
+  const { instances } = read(slice('web-x', [pod('web-0', '10.0.0.1')], { ports }));
+  expect(instances).toMatchObject([wanted]);
+});
+
+test('a Service without ports is named, once', () => {
+  const [one, other] = ['web-x', 'web-y'].map((name) =>
+    slice(name, [pod(name, '10.0.0.1')], { ports: null }),
+  );
+  const unusable = [mentioning('web', 'TCP')];
+  expect(read(one!, other!)).toEqual({ instances: [], unusable });
+  expect(read(slice('web-x', null, { ports: null })).unusable).toEqual([]);
+});
+
+test('of all namespaces, a service has the name of its own; the API servers are not taken along', () => {
+  const all = new Slices(true);
+  const itself = { name: 'kubernetes', namespace: 'default', resourceVersion: '1' };
+  const metadata = { ...itself, labels: { [SERVICE]: 'kubernetes' } };
+  const lonely = { ...itself, name: 'lonely', labels: null };
+  const others = [metadata, lonely].map((of) =>
+    slice('', [pod('a', '10.0.0.9')], { metadata: of }),
+  );
+  all.replace([slice('web-x', [pod('web-0', '10.0.0.1')]), ...others]);
+  expect(all.list().instances.map(({ service }) => service)).toEqual(['web.shop']);
+});
+
+test('a slice that is read again without a change keeps its instances, so that nothing is copied anew', () => {
+  const all = new Slices(false);
+  const [one, two] = [
+    slice('web-x', [pod('a', '10.0.0.1')]),
+    slice('web-y', [pod('b', '10.0.0.2')]),
+  ];
+  all.replace([one, two]);
+  const [first, second] = all.list().instances;
+  const changed = { ...two, metadata: { ...two.metadata, resourceVersion: '2' } };
+  all.replace([structuredClone(one), changed]);
+  expect(all.list().instances[0]).toBe(first);
+  expect(all.list().instances[1]).not.toBe(second);
+  all.take({ type: 'DELETED', object: one });
+  expect(all.list().instances).toHaveLength(1);
+});
+
+test('who is told that his place in the history is forgotten reads the list anew, page by page', async () => {
+  const pages = [
+    {
+      metadata: { continue: 'a/b', resourceVersion: '7' },
+      items: [slice('x', [pod('a', '10.0.0.1')])],
+    },
+    { metadata: { resourceVersion: '7' }, items: [slice('y', [pod('b', '10.0.0.2')])] },
+  ];
+  const joined = { type: 'ADDED', object: slice('z', [pod('c', '10.0.0.3')]) };
+  const forgotten = { type: 'ERROR', object: { kind: 'Status', code: 410, reason: 'Expired' } };
+  const lines = [joined, forgotten].map((event) => `${JSON.stringify(event)}\n`).join('');
+  const asked: string[] = [];
+  const port = await httpServer(({ url = '' }, response) => {
+    const query = new URL(url, 'http://here').searchParams;
+    asked.push(query.get('resourceVersion') ?? `page ${query.get('continue')}`);
+    if (!query.has('watch'))
+      return response.end(JSON.stringify(pages[query.get('continue') ? 1 : 0]));
+    // Cut where no line ends.
+    response.write(lines.slice(0, 40));
+    return setTimeout(() => response.write(lines.slice(40)), 20);
+  });
+  const source = new KubernetesSource(`127.0.0.1:${port}`, 'shop', undefined);
+  const sizes: number[] = [];
+  for await (const read of source.follow(AbortSignal.timeout(10_000)))
+    if (sizes.push(read().instances.length) === 3) break;
+  expect(sizes).toEqual([2, 3, 2]);
+  expect(asked).toEqual(['page ', 'page a/b', '7', 'page ', 'page a/b']);
+});
+
+/** Answers as it is told, and what becomes of who follows it: how many lists he has had, or what is wrong. */
+async function followed(answer: (isWatch: boolean, response: ServerResponse) => void) {
+  const port = await httpServer(({ url = '' }, response) =>
+    answer(url.includes('watch=1'), response),
+  );
+  const source = new KubernetesSource(`127.0.0.1:${port}`, 'shop', undefined);
+  const sizes: number[] = [];
+  try {
+    for await (const read of source.follow(AbortSignal.timeout(15_000)))
+      sizes.push(read().instances.length);
+  } catch (error) {
+    return { sizes, why: (error as Error).message };
+  }
+  return { sizes, why: '' };
+}
+
+/** For as long as somebody reads it. */
+function writeForever(response: ServerResponse): void {
+  const part = Buffer.alloc(1024 * 1024, ' ');
+  const more = (): void => {
+    if (!response.destroyed) response.write(part, more);
+  };
+  more();
+}
+
+test('a list without items is an empty one, and a line of a watch that never ends is not kept', async () => {
+  const empty = { metadata: { resourceVersion: '7' }, items: null };
+  const found = await followed((isWatch, response) => {
+    if (isWatch) writeForever(response);
+    else response.end(JSON.stringify(empty));
+  });
+  expect(found.sizes).toEqual([0]);
+  expect(found.why).toMatchInlineSnapshot(`"its watch sends a line that does not end"`);
+});
+
+test.each<[string, (response: ServerResponse) => void]>([
+  ['an answer', writeForever],
+  [
+    'pages',
+    (response) => response.end(JSON.stringify({ metadata: { continue: 'more' }, items: [] })),
+  ],
+])('a list that never ends is given up: %s', async (_, write) => {
+  const found = await followed((_isWatch, response) => write(response));
+  expect(found.sizes).toEqual([]);
+  expect(found.why).toMatchSnapshot();
+});

@@ -1,0 +1,250 @@
+/**
+ * Goal: the roll shows whom another registry names, wherever the trouble is, and never in the place of a server that
+ * registers itself.
+ */
+import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { ClusterSource } from '../../../../src/cli/mirror/cluster-source.js';
+import { Mirror } from '../../../../src/cli/mirror/mirror.js';
+import type { ReadList, Source } from '../../../../src/cli/mirror/source.js';
+import { ZooKeeperSource } from '../../../../src/cli/mirror/zookeeper-source.js';
+import type { Client } from '../../../../src/client/index.js';
+import { encodeInstance, instancePath } from '../../../../src/codec/instance.js';
+import { wholeSpec } from '../../../../src/roll/spec.js';
+import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+import type { InstanceSpec } from '../../../../src/types/instance.js';
+import { Secret } from '../../../../src/types/secret.js';
+import { until } from '../../../support/drill.js';
+
+const SERVICES = 5;
+const PER_SERVICE = 200;
+
+let said = '';
+beforeEach(() => {
+  said = '';
+  for (const stream of [process.stdout, process.stderr]) {
+    const spy = vi.spyOn(stream, 'write').mockImplementation((text) => {
+      said += text;
+      return true;
+    });
+    onTestFinished(() => spy.mockRestore());
+  }
+});
+
+async function cluster(members: 1 | 3 = 1): Promise<TestCluster> {
+  const made = await startTestCluster({ members, zookeeper: true });
+  onTestFinished(() => made.close());
+  return made;
+}
+
+const sourceOf = (at: TestCluster): Source => new ClusterSource(at.endpoints);
+
+const zooKeeperOf = ({ zookeeper }: TestCluster, path: string): Source =>
+  new ZooKeeperSource({ addresses: zookeeper.split(','), credential: new Secret(''), path });
+
+/** Until the test ends, or `stop`, which leaves the copies where they are. */
+function mirror(client: Client, source: Source, tag = 'old'): { stop(): Promise<void> } {
+  const over = new AbortController();
+  const running = new Mirror(client, source, tag).run(over.signal);
+  const stop = async (): Promise<void> => {
+    over.abort();
+    await running;
+  };
+  onTestFinished(stop);
+  return { stop };
+}
+
+async function ids(client: Client, service = 'web'): Promise<string> {
+  const { instances } = await client.instances(service);
+  return instances.map(({ id }) => id).join();
+}
+
+const shows = (client: Client, wanted: string, service?: string): Promise<unknown> =>
+  until(async () => (await ids(client, service)) === wanted, `${wanted || 'nobody'} on the roll`);
+
+test.each<[string, (at: TestCluster) => Source]>([
+  ['a watch', sourceOf],
+  ["ZooKeeper's protocol", (at) => zooKeeperOf(at, '/services')],
+])('joins, changes and leaves come along by %s', async (_, open) => {
+  const [there, here] = await Promise.all([cluster(), cluster()]);
+  const [source, target] = [there.connect(), here.connect()];
+  const place = { port: 8001, address: '10.0.0.1', zone: 'a', weight: 50, protocol: 'grpc' };
+  const one = await source.register('web', { ...place, tags: { v: '2' } }, { id: 'one' });
+  mirror(target, open(there));
+  await shows(target, 'old-one');
+  const [copy] = (await target.instances('web')).instances;
+  expect(copy).toMatchObject({ ...place, tags: { v: '2', 'mirrored-from': 'old' }, state: 'UP' });
+  const two = await source.register('api', { port: 8002, address: '10.0.0.2' }, { id: 'two' });
+  await shows(target, 'old-two', 'api');
+  await one.set({ state: 'DRAINING', weight: 10 });
+  const isChanged = async (): Promise<boolean> => {
+    const [found] = (await target.instances('web')).instances;
+    return found?.state === 'DRAINING' && found.weight === 10;
+  };
+  await until(isChanged, 'the change');
+  await two.close();
+  await shows(target, '', 'api');
+  expect(await target.admin.departures('api')).toMatchObject([{ id: 'old-two', reason: 'closed' }]);
+});
+
+test('a server that registers itself replaces its copy, which is back when it has gone', async () => {
+  const [there, here] = await Promise.all([cluster(), cluster()]);
+  const [source, target] = [there.connect(), here.connect()];
+  const place = { port: 8001, address: '10.0.0.1' };
+  await source.register('web', place, { id: 'one' });
+  await source.register('web', { ...place, port: 8002 }, { id: 'two' });
+  mirror(target, sourceOf(there));
+  await shows(target, 'old-one,old-two');
+  const moved = await target.register('web', place, { id: 'one' });
+  await shows(target, 'old-two,one');
+  await moved.close();
+  await shows(target, 'old-two,old-one');
+});
+
+test('an id that somebody else has is left alone, and said', async () => {
+  const [there, here] = await Promise.all([cluster(), cluster()]);
+  const [source, target] = [there.connect(), here.connect()];
+  await target.register('web', { port: 9000, address: '10.0.0.9' }, { id: 'old-one' });
+  await source.register('web', { port: 8001, address: '10.0.0.1' }, { id: 'one' });
+  await source.register('web', { port: 8002, address: '10.0.0.2' }, { id: 'two' });
+  mirror(target, sourceOf(there));
+  await shows(target, 'old-one,old-two');
+  expect(
+    said.split('\n').find((line) => line.includes('/services/web/old-one')),
+  ).toMatchInlineSnapshot(
+    `"rollcall: left out: /services/web/old-one: another server has that id"`,
+  );
+  const [first] = (await target.instances('web')).instances;
+  expect(first).toMatchObject({ address: '10.0.0.9' });
+});
+
+test('two clusters that mirror each other forget who has left', async () => {
+  const [there, here] = await Promise.all([cluster(), cluster()]);
+  const [source, target] = [there.connect(), here.connect()];
+  mirror(target, sourceOf(there), 'east');
+  mirror(source, sourceOf(here), 'west');
+  const one = await source.register('web', { port: 8001, address: '10.0.0.1' }, { id: 'one' });
+  const two = await target.register('web', { port: 8002, address: '10.0.0.2' }, { id: 'two' });
+  await Promise.all([shows(target, 'two,east-one'), shows(source, 'one,west-two')]);
+  await Promise.all([one.close(), two.close()]);
+  await Promise.all([shows(target, ''), shows(source, '')]);
+});
+
+test('while a registry is out of reach its instances stay, and so they do for a mirror that starts then', async () => {
+  const [there, here] = await Promise.all([cluster(), cluster()]);
+  const [source, target] = [there.connect(), here.connect()];
+  await source.register('web', { port: 8001, address: '10.0.0.1' }, { id: 'one' });
+  const { stop } = mirror(target, sourceOf(there));
+  await shows(target, 'old-one');
+  await there.kill('r1');
+  await until(() => said.includes('its instances stay on the roll'), 'the loss is said');
+  await stop();
+  const [before] = (await target.instances('web')).instances;
+  mirror(here.connect(), sourceOf(there));
+  const isTaken = async (): Promise<boolean> => {
+    const [now] = (await target.instances('web')).instances;
+    return now!.incarnation > before!.incarnation && now!.createRevision === before!.createRevision;
+  };
+  await until(isTaken, 'the next mirror has it, in its place');
+  await there.restart('r1');
+  await there.connect().register('web', { port: 8002, address: '10.0.0.2' }, { id: 'two' });
+  await shows(target, 'old-one,old-two');
+}, 60_000);
+
+/** The registry of these tests, which behaves as it is told: `follow` knows how many attempts were made before. */
+function told(follow: (before: number, signal: AbortSignal) => AsyncGenerator<ReadList>): Source {
+  let attempts = 0;
+  return { name: 'told://', graceMs: 0, follow: (signal) => follow(attempts++, signal) };
+}
+
+const listOf = (specs: readonly InstanceSpec[]) => () => ({ instances: specs, unusable: [] });
+const ended = (signal: AbortSignal) => until(() => signal.aborted, 'its end', 60_000);
+const serverAt = (id: string, address: unknown) =>
+  wholeSpec({ service: 'web', id, port: 8001, address: address as string });
+
+test.each<[string, Partial<Record<keyof InstanceSpec, unknown>>]>([
+  ['an address', { address: 42 }],
+  ['a zone', { zone: 42 }],
+  ['a tag', { tags: { team: { blue: 1 } } }],
+])('a list where %s makes no sense ends no mirror, and moves nobody', async (_, nonsense) => {
+  const target = (await cluster()).connect();
+  const [one, two] = [serverAt('one', '10.0.0.1'), serverAt('two', '10.0.0.2')];
+  const source = told(async function* (before, signal) {
+    yield listOf(before === 0 ? [one] : [one, two]);
+    if (before === 0) {
+      await shows(target, 'old-one');
+      yield listOf([{ ...two, ...nonsense } as InstanceSpec]);
+      await until(() => said.includes('told:// cannot be followed: '), 'what is wrong');
+    }
+    await ended(signal);
+  });
+  mirror(target, source);
+  // Checked here: a check that fails within the registry would be taken for trouble of the registry.
+  await until(() => said.includes('old: 2 instances of told://'), 'both are on the roll');
+  expect(await target.admin.departures('web')).toEqual([]);
+});
+
+test('a registry that answers one question and fails at the next is said to be in trouble once', async () => {
+  const target = (await cluster()).connect();
+  const atMs: number[] = [];
+  const source = told(async function* (before, signal) {
+    atMs.push(performance.now());
+    yield listOf([serverAt(`n${before}`, '10.0.0.1')]);
+    if (before < 2) throw new Error('no watch');
+    await ended(signal);
+  });
+  mirror(target, source);
+  await until(() => said.includes('told:// answers again'), 'that it is well');
+  expect(said.split('no watch')).toHaveLength(2);
+  expect(said.split('answers again')).toHaveLength(2);
+  expect(atMs).toHaveLength(3);
+  // A busy machine makes each pause longer, and none shorter: the first is of one second.
+  expect(atMs[2]! - atMs[1]!).toBeGreaterThan(1_900);
+});
+
+test('a thousand come along at once, and what nobody could call is left out', async () => {
+  const [there, here] = await Promise.all([cluster(), cluster()]);
+  const [source, target] = [there.connect(), here.connect()];
+  await source.create('/services/bad/one', '{"address":""}', { parents: true });
+  for (let s = 0; s < SERVICES; s++) {
+    await source.create(`/services/s${s}`);
+    await source.transact((t) => {
+      for (let i = 0; i < PER_SERVICE; i++) {
+        const spec = { service: `s${s}`, id: `i${i}`, address: `10.0.${s}.1`, port: 1 + i };
+        t.create(instancePath(spec.service, spec.id), encodeInstance(wholeSpec(spec)));
+      }
+    });
+  }
+  mirror(target, zooKeeperOf(there, '/services'));
+  const isWhole = async (): Promise<boolean> => {
+    const services = await target.services();
+    return services.reduce((sum, { instances }) => sum + instances, 0) === SERVICES * PER_SERVICE;
+  };
+  await until(isWhole, 'all of them', 60_000);
+  expect(said.split('\n').find((line) => line.includes('bad/one'))).toMatchInlineSnapshot(
+    `"rollcall: left out: bad/one: it does not say where a server is"`,
+  );
+}, 120_000);
+
+test('servers of Dubbo come along from their URLs', async () => {
+  const [there, here] = await Promise.all([cluster(), cluster()]);
+  const [source, target] = [there.connect(), here.connect()];
+  const url = 'tri://10.0.0.1:50051/org.Greeter?application=greeters&group=a&weight=20';
+  const service = '/dubbo/org.Greeter';
+  mirror(target, zooKeeperOf(there, '/dubbo'));
+  await until(() => said.includes('it has no node /dubbo: check the path'), 'what is missing');
+  await source.transact((t) => {
+    for (const path of ['/dubbo', service, `${service}/consumers`, '/dubbo/metadata'])
+      t.create(path);
+    t.create('/dubbo/metadata/org.Greeter', 'greeters');
+  });
+  await until(() => said.includes('0 instances of zk:'), 'that nobody is there');
+  const provider = `${service}/providers/${encodeURIComponent(url)}`;
+  await source.create(provider, '10.0.0.1', { parents: true });
+  await shows(target, 'old-10.0.0.1-50051-a', 'org.Greeter');
+  const [found] = (await target.instances('org.Greeter')).instances;
+  const tags = { application: 'greeters', group: 'a', 'mirrored-from': 'old' };
+  expect(found).toMatchObject({ url: url.replace(/\?.*/, ''), weight: 20, tags });
+  await source.delete(provider);
+  await shows(target, '', 'org.Greeter');
+  expect(said).not.toMatch(/metadata|consumers|Greeter/);
+});

@@ -1,0 +1,219 @@
+/** Goal: a version that fails is taken back within seconds, by whoever leads the rollout, and what people do to one holds for all. */
+import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
+import { describeLeaderless } from '../../../src/cli/commands/rollout.js';
+import { createProgram } from '../../../src/cli/program.js';
+import { alter, back, begin, conduct, to } from '../../../src/cli/rollout/act.js';
+import { changeSplit, readServed, shareOf } from '../../../src/cli/settings.js';
+import type { Client, Discovery } from '../../../src/client/index.js';
+import { SPLIT } from '../../../src/codec/balancing-fields.js';
+import { splitOf } from '../../../src/roll/split.js';
+import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { systemTime } from '../../../src/time/system.js';
+import type { Rollout } from '../../../src/types/rollout.js';
+import { redact } from '../../support/redact.js';
+
+let cluster: TestCluster;
+let client: Client;
+let service: string;
+let services = 0;
+
+beforeAll(async () => {
+  cluster = await startTestCluster();
+  client = cluster.connect();
+});
+
+afterAll(() => cluster[Symbol.asyncDispose]());
+
+beforeEach(async () => {
+  service = `web-${++services}`;
+  for (const version of ['7', '8'])
+    await client.register(
+      service,
+      { port: 80, address: '10.0.0.1' },
+      { id: version, tags: { version } },
+    );
+});
+
+const PLAN = { version: 'version=8', steps: [5, 100], everyMs: 60_000 };
+const settings = async () => (await client.admin.service(service)).settings;
+
+/** Its calls take no time, and every second one to version 8 fails. */
+function callAllTheTime(discovery: Discovery): Disposable {
+  let calls = 0;
+  const timer = setInterval(() => {
+    for (let i = 0; i < 20; i++) {
+      const picked = discovery.acquire();
+      picked.report(picked.instance.id === '8' && ++calls % 2 === 0 ? 'error' : 'ok', 1);
+    }
+  }, 5);
+  return { [Symbol.dispose]: () => clearInterval(timer) };
+}
+
+function conductor(say: (rollout: Rollout) => void = () => {}) {
+  return { client, service, time: systemTime, say };
+}
+
+/** The message that `promise` rejects with, without the generated service name. */
+const rejection = (promise: Promise<unknown>): Promise<string> =>
+  promise.then(
+    () => expect.fail('expected a rejection'),
+    ({ message }: Error) => redact(message, { service }),
+  );
+
+test('a version that fails is taken back in one write, and the next who leads finds it so', async () => {
+  await using discovery = await client.discover(service).ready({ min: 2 });
+  await begin(client, service, PLAN);
+  using _ = callAllTheTime(discovery);
+  const seen: string[] = [];
+  const host = conductor(({ state }) => seen.push(state));
+  const signal = AbortSignal.timeout(15_000);
+  const ends = await Promise.all([conduct(host, signal), conduct(host, signal)]);
+  for (const end of ends) expect(end).toMatchObject({ state: 'returned', split: { weight: 0 } });
+  expect(ends[0]!.why).toMatch(/\d+ .* \d+ .*%/);
+  expect(seen).toEqual(['running']);
+  expect(splitOf(await settings())?.weight).toBe(0);
+});
+
+test('who waits beside it goes on when the one who leads is gone', async () => {
+  await using discovery = await client.discover(service).ready({ min: 2 });
+  await begin(client, service, PLAN);
+  const gone = new AbortController();
+  const seen: string[] = [];
+  const first = conduct(
+    conductor(() => seen.push('first')),
+    gone.signal,
+  );
+  const isOver = expect(first).rejects.toMatchObject({ code: 'ABORTED' });
+  await vi.waitFor(() => expect(seen).toEqual(['first']));
+  const second = conduct(
+    conductor(() => seen.push('second')),
+    AbortSignal.timeout(15_000),
+  );
+  gone.abort();
+  await isOver;
+  using _ = callAllTheTime(discovery);
+  expect(await second).toMatchObject({ state: 'returned' });
+  expect(seen).toEqual(['first', 'second']);
+});
+
+test('a version whose servers are gone gets no more users, however well it did', async () => {
+  const nine = { port: 81, address: '10.0.0.1', tags: { version: '9' } };
+  const server = await client.register(service, nine, { id: '9' });
+  await begin(client, service, { version: 'version=9', steps: [50, 100], everyMs: 1 });
+  const caller = cluster.connect();
+  const discovery = await caller.discover(service).ready({ min: 3 });
+  // The caller's member may be a follower that has not applied the split yet: calls made before then count for no version.
+  await vi.waitFor(() => expect(splitOf(discovery.settings)?.weight).toBe(50), 5_000);
+  for (let i = 0; i < 3_000; i++) discovery.acquire().report('ok', 1);
+  // It tells its last calls then.
+  await caller.close();
+  const answers = async () => (await client.calls(service)).reports[0]?.new.requests;
+  await vi.waitFor(async () => expect(await answers()).toBeGreaterThan(500), 5_000);
+  await server.close();
+  const seen: string[] = [];
+  const say = ({ state, split }: Rollout) => seen.push(`${state} at ${split.weight}`);
+  const end = conduct(conductor(say), AbortSignal.timeout(15_000));
+  await vi.waitFor(() => expect(seen).toEqual(['running at 50']), 5_000);
+  await alter(client, service, to('paused'));
+  await vi.waitFor(() => expect(seen.at(-1)).toContain('paused'), 5_000);
+  await client.register(service, nine, { id: '9' });
+  await alter(client, service, to('running'));
+  await vi.waitFor(() => expect(seen.at(-1)).toBe('running at 100'), 5_000);
+  expect(seen).toEqual(['running at 50', 'paused at 50', 'running at 50', 'running at 100']);
+  await alter(client, service, back('enough'));
+  await end;
+});
+
+test('it is paused, goes on and is taken back from anywhere, and who leads it ends with it', async () => {
+  await begin(client, service, PLAN);
+  const seen: string[] = [];
+  const end = conduct(
+    conductor(({ state }) => seen.push(state)),
+    AbortSignal.timeout(15_000),
+  );
+  await vi.waitFor(() => expect(seen).toEqual(['running']));
+  await alter(client, service, to('paused'));
+  await vi.waitFor(() => expect(seen).toEqual(['running', 'paused']), 5_000);
+  await alter(client, service, to('running'));
+  await alter(client, service, back('too slow'));
+  expect(await end).toMatchObject({ state: 'returned', why: 'too slow', split: { weight: 0 } });
+  expect(await rejection(alter(client, service, to('running')))).toMatchInlineSnapshot(
+    `"the rollout of version=8 is over: it was taken back"`,
+  );
+});
+
+test('who resumes one that nobody leads is told that the command stays until the end', async () => {
+  await begin(client, service, PLAN);
+  const told = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  try {
+    const line = ['--endpoints', cluster.endpoints.join(), 'rollout', 'resume', service];
+    const program = await createProgram(line);
+    const end = expect(program.parseAsync(line, { from: 'user' })).rejects.toThrow('too slow');
+    await vi.waitFor(() => expect(told).toHaveBeenCalled(), 5_000);
+    expect(told.mock.calls[0]![0]).toMatchInlineSnapshot(`
+      "nobody else leads it: this command leads it until the end
+      "
+    `);
+    await alter(client, service, back('too slow'));
+    await end;
+  } finally {
+    told.mockRestore();
+  }
+});
+
+test('one of the same version is joined, another is refused, and a split that is set by hand ends it', async () => {
+  await begin(client, service, PLAN);
+  const before = await settings();
+  await begin(client, service, { ...PLAN, steps: [50] });
+  expect(await settings()).toEqual(before);
+  expect(
+    await rejection(begin(client, service, { ...PLAN, version: 'version=7' })),
+  ).toMatchInlineSnapshot(`"<service> has a rollout of version=8 under way, at 5 %"`);
+  const end = conduct(conductor(), AbortSignal.timeout(15_000));
+  const next = shareOf('version=8', 7);
+  const served = await readServed(client, service);
+  await changeSplit(client, served, { next });
+  expect(await end).toBeUndefined();
+  expect(Object.keys((await settings()).fields).sort()).toEqual([...SPLIT].sort());
+  expect(await rejection(alter(client, service, back('x')))).toMatchInlineSnapshot(
+    `"<service> has no rollout"`,
+  );
+  expect(await rejection(begin(client, service, PLAN))).toMatchInlineSnapshot(
+    `"7 % of the users have version=8 already"`,
+  );
+  expect(
+    await rejection(begin(client, service, { ...PLAN, version: 'version=9' })),
+  ).toMatchInlineSnapshot(
+    `"no server of <service> has the tag version=9; its servers have version=7, version=8"`,
+  );
+});
+
+test('a version that everybody has already is refused: its share would say nothing of who gets it', async () => {
+  const only = `${service}-only`;
+  const place = { port: 80, address: '10.0.0.1' };
+  await client.register(only, place, { id: 'a', tags: { version: '8' } });
+  expect(await rejection(begin(client, only, PLAN))).toMatchInlineSnapshot(
+    `"all users of <service>-only have version=8 already: no server of another version is UP"`,
+  );
+  expect((await client.admin.service(only)).settings.fields).toEqual({});
+  await client.register(only, place, { id: 'b', tags: { version: '7' } });
+  await begin(client, only, PLAN);
+});
+
+test('who sees a bad version that nobody takes back is told how to, before how to go on', () => {
+  expect(describeLeaderless('web', 'ill')).toMatch(/rollout undo web.*rollout resume web/);
+  for (const verdict of ['well', 'unknown'] as const) {
+    expect(describeLeaderless('web', verdict)).toContain('rollcall rollout resume web');
+    expect(describeLeaderless('web', verdict)).not.toContain('rollout undo');
+  }
+});
+
+test('a version that comes again has others for its first users', async () => {
+  const seeds = new Set<string>();
+  for (let i = 0; i < 3; i++) {
+    await begin(client, service, PLAN);
+    seeds.add(splitOf(await settings())!.seed);
+    await alter(client, service, back('not yet'));
+  }
+  expect(seeds.size).toBe(3);
+});

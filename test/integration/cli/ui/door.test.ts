@@ -1,0 +1,133 @@
+/** Goal: `rollcall ui` shows the page to one browser, brings the token along, and goes on when a member dies or hangs. */
+import { createServer, request, type Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { expect, onTestFinished, test } from 'vitest';
+import { openUiDoor, Relay, type UiDoor } from '../../../../src/cli/commands/ui.js';
+
+interface Heard {
+  readonly method: string;
+  readonly url: string;
+  readonly headers: Readonly<Record<string, unknown>>;
+  readonly body: string;
+}
+
+/** Answers as a member would, with what it was asked. */
+async function startMember(
+  name: string,
+): Promise<{ readonly place: string; readonly server: Server }> {
+  const server = createServer(async (asked, answer) => {
+    const { method = '', url = '', headers } = asked;
+    const heard: Heard = { method, url, headers, body: await text(asked) };
+    answer.writeHead(200, { 'content-type': 'application/json', 'set-cookie': 'a=b' });
+    answer.end(JSON.stringify({ name, ...heard }));
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  onTestFinished(() => {
+    server.close();
+    server.closeAllConnections();
+  });
+  return { place: `127.0.0.1:${(server.address() as AddressInfo).port}`, server };
+}
+
+async function open(places: readonly string[]): Promise<UiDoor> {
+  const relay = new Relay({
+    places: async () => places,
+    headersFor: () => ({ authorization: 'Bearer rct_ann', 'rollcall-namespace': 'staging' }),
+    secureContext: undefined,
+  });
+  const door = await openUiDoor(relay);
+  onTestFinished(() => door.close());
+  return door;
+}
+
+interface Answer {
+  readonly status: number;
+  readonly cookie: string;
+  readonly said: string;
+}
+
+function ask(
+  url: string,
+  headers: Readonly<Record<string, string>> = {},
+  method = 'GET',
+  body = '',
+): Promise<Answer> {
+  return new Promise((resolve, reject) => {
+    const call = request(url, { method, headers }, async (answer) => {
+      const [cookie = ''] = answer.headers['set-cookie'] ?? [];
+      resolve({ status: answer.statusCode!, cookie, said: await text(answer) });
+    });
+    call.once('error', reject).end(body);
+  });
+}
+
+const cookieOf = ({ cookie }: Answer): string => cookie.split(';')[0]!;
+
+test('the address is good for one browser, once', async () => {
+  const { place } = await startMember('r1');
+  const door = await open([place]);
+  const { origin } = new URL(door.address);
+  expect((await ask(`${origin}/ui/`)).status).toBe(403);
+  const first = await ask(door.address);
+  expect(first).toMatchObject({
+    status: 200,
+    cookie: expect.stringMatching(/HttpOnly; SameSite=Strict$/),
+  });
+  expect((await ask(door.address)).status).toBe(403);
+  const cookie = cookieOf(first);
+  expect((await ask(door.address, { cookie })).status).toBe(200);
+  const seen = JSON.parse((await ask(`${origin}/ui/views/now?x=1`, { cookie })).said);
+  expect(seen).toMatchObject({
+    ...{ name: 'r1', method: 'GET', url: '/ui/views/now?x=1' },
+    headers: { authorization: 'Bearer rct_ann', 'rollcall-namespace': 'staging', host: place },
+  });
+  expect(seen.headers.cookie).toBeUndefined();
+});
+
+test('no other page and no other name gets through with that cookie', async () => {
+  const { place } = await startMember('r1');
+  const door = await open([place]);
+  const { origin, port } = new URL(door.address);
+  const cookie = cookieOf(await ask(door.address));
+  const write = (headers: Readonly<Record<string, string>>) =>
+    ask(`${origin}/api/v1/values/x`, { cookie, ...headers }, 'PUT', 'new');
+  expect((await write({ origin: 'http://evil.example' })).status).toBe(403);
+  expect((await write({ 'sec-fetch-site': 'same-site' })).status).toBe(403);
+  expect((await ask(`${origin}/ui/`, { cookie, host: `evil.example:${port}` })).status).toBe(403);
+  const own = await write({ origin, 'sec-fetch-site': 'same-origin' });
+  expect(JSON.parse(own.said)).toMatchObject({ method: 'PUT', body: 'new' });
+});
+
+test('a member that dies or hangs is left for the next one, and a change is made once', async () => {
+  const [dead, well] = [await startMember('r1'), await startMember('r2')];
+  const deaf = createServer(() => {});
+  let heard = 0;
+  deaf.on('request', () => heard++);
+  await new Promise<void>((resolve) => deaf.listen(0, '127.0.0.1', resolve));
+  onTestFinished(() => void deaf.close());
+  onTestFinished(() => deaf.closeAllConnections());
+  dead.server.close();
+  dead.server.closeAllConnections();
+  const silent = `127.0.0.1:${(deaf.address() as AddressInfo).port}`;
+  const door = await open([dead.place, silent, well.place]);
+  const { origin } = new URL(door.address);
+  const cookie = cookieOf(await ask(door.address));
+  const first = JSON.parse((await ask(`${origin}/ui/views/now`, { cookie })).said);
+  expect([first.name, heard]).toEqual(['r2', 1]);
+  const write = await ask(`${origin}/api/v1/values/x`, { cookie, origin }, 'PUT', 'new');
+  expect([JSON.parse(write.said).name, heard]).toEqual(['r2', 1]);
+});
+
+test('when nobody answers the page hears a reason that it can show', async () => {
+  const { place, server } = await startMember('r1');
+  server.close();
+  server.closeAllConnections();
+  const door = await open([place]);
+  const cookie = cookieOf(await ask(door.address));
+  const { status, said } = await ask(`${new URL(door.address).origin}/ui/views/now`, { cookie });
+  expect([status, JSON.parse(said)]).toMatchObject([
+    503,
+    { code: 'UNAVAILABLE', detail: expect.stringContaining(place) },
+  ]);
+});

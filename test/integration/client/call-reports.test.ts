@@ -1,0 +1,61 @@
+/** Goal: whoever asks any member learns how all calls went, counted exactly, though each caller tells only one. */
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { type Calls, type Client, connect } from '../../../src/client/index.js';
+import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+
+let cluster: TestCluster;
+let client: Client;
+
+beforeAll(async () => {
+  cluster = await startTestCluster({ members: 3 });
+  client = cluster.connect();
+  for (const id of ['a', 'b'])
+    await client.register('web', { address: '127.0.0.1', port: 80 }, { id });
+}, 30_000);
+
+afterAll(() => cluster.close());
+
+/** Each of them took so many milliseconds; those of a multiple of ten failed. */
+async function callFrom(endpoint: string, durations: readonly number[]): Promise<void> {
+  const caller = connect(endpoint, { tls: false, learnMembers: false });
+  const web = await caller.discover('web').ready({ min: 2 });
+  for (const ms of durations) web.acquire().report(ms % 10 === 0 ? 'error' : 'ok', ms);
+  web.acquire().report('cancelled', 1);
+  await caller.close();
+}
+
+async function until(isThere: (calls: Calls) => boolean): Promise<Calls> {
+  for (;;) {
+    const calls = await client.calls('web');
+    if (isThere(calls)) return calls;
+    await new Promise((resolve) => setTimeout(resolve, 20));
+  }
+}
+
+test('a thousand calls of three callers are counted exactly, and told by any member', async () => {
+  const durations = Array.from({ length: 1_000 }, (_, i) => i + 1);
+  await Promise.all(
+    cluster.members.map(({ endpoint }, i) =>
+      callFrom(
+        endpoint,
+        durations.filter((ms) => ms % 3 === i),
+      ),
+    ),
+  );
+  const { services, instances, minutes, silent } = await until(
+    (calls) => calls.services[0]?.requests === 1_000,
+  );
+  expect(services).toMatchObject([{ service: 'web', failures: 100, maxMs: 1_000 }]);
+  const [{ medianMs, p99Ms }] = services as [Calls['services'][number]];
+  expect(medianMs / 500).toBeGreaterThanOrEqual(1);
+  expect(medianMs / 500).toBeLessThan(2 ** 0.25);
+  expect(p99Ms / 990).toBeGreaterThanOrEqual(1);
+  expect(p99Ms / 990).toBeLessThan(2 ** 0.25);
+  expect(instances.map(({ id }) => id).sort()).toEqual(['a', 'b']);
+  const sum = (rows: readonly { readonly requests: number }[]) =>
+    rows.reduce((all, { requests }) => all + requests, 0);
+  expect(sum(instances)).toBe(1_000);
+  expect(sum(minutes)).toBe(1_000);
+  expect(silent).toEqual([]);
+  expect((await client.calls()).services).toEqual(services);
+}, 30_000);

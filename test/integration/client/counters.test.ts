@@ -1,0 +1,33 @@
+/** Goal: what docs/locks.md says of barriers and counters. */
+import { expect, onTestFinished, test } from 'vitest';
+import { startTestCluster } from '../../../src/testing/index.js';
+
+test('each write of a node gives a number of its own, without a gap', async () => {
+  const cluster = await startTestCluster();
+  onTestFinished(() => cluster.close());
+  const nextInvoice = async (client: ReturnType<typeof cluster.connect>) =>
+    (await client.put('/counters/invoices', '')).stat.version;
+  const clients = Array.from({ length: 8 }, () => cluster.connect());
+  const numbers = await Promise.all(
+    Array.from({ length: 400 }, (_, i) => nextInvoice(clients[i % clients.length]!)),
+  );
+  const first = Math.min(...numbers);
+  expect(numbers.sort((a, b) => a - b)).toEqual(numbers.map((_, i) => first + i));
+});
+
+test('who waits for five servers begins when the fifth is there, and at once when he comes later', async () => {
+  const cluster = await startTestCluster({ members: 1 });
+  onTestFinished(() => cluster.close());
+  const client = cluster.connect();
+  let isBegun = false;
+  const begins = async () => void (await client.discover('workers').ready({ min: 5 }));
+  const waiting = begins().then(() => {
+    isBegun = true;
+  });
+  const register = (port: number) => client.register('workers', { address: '10.0.0.1', port });
+  for (let port = 1; port <= 4; port++) await register(port);
+  expect(isBegun).toBe(false);
+  await register(5);
+  await waiting;
+  await begins();
+});

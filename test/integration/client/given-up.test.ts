@@ -1,0 +1,85 @@
+/** Connections that are given up while they are being made, at whatever moment of it, leave nothing open. */
+import { createServer, type Http2Session } from 'node:http2';
+import type { AddressInfo } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, onTestFinished, test } from 'vitest';
+import { grpcChannels } from '../../../src/client/core/grpc-channel.js';
+import { inPlainText } from '../../../src/client/core/security.js';
+import { until } from '../../support/drill.js';
+
+const IGNORED = { frame: () => undefined, drained: () => undefined, ended: () => undefined };
+
+/** As many as it ever had, and those that are open. */
+async function startServer() {
+  const open = new Set<Http2Session>();
+  let count = 0;
+  const server = createServer((request) => request.on('error', () => undefined));
+  server.on('session', (session) => {
+    count++;
+    open.add(session);
+    session.on('close', () => open.delete(session));
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  onTestFinished(() => {
+    for (const session of open) session.destroy();
+    server.close();
+  });
+  const endpoint = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return { endpoint, open, made: () => count };
+}
+
+/** Turns of the event loop. */
+async function turns(count: number): Promise<void> {
+  for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve));
+}
+
+test('a connection that is given up in the turn in which it was begun, or soon after, is closed', async () => {
+  const { endpoint, open, made } = await startServer();
+  const openChannel = grpcChannels(inPlainText);
+  for (let i = 0; i < 60; i++) {
+    const channel = openChannel(endpoint);
+    channel.connect({ connected: () => undefined, failed: () => undefined });
+    const stream = channel.open(IGNORED, '');
+    stream.send({ operations: [], ackedSeq: 0, touch: 0 });
+    await turns(i % 6);
+    channel.close();
+  }
+  await sleep(300);
+  expect(made()).toBeGreaterThan(0);
+  await until(() => open.size === 0, 'all of them are closed', 5_000);
+});
+
+test('a connection may be closed by whoever is told that it is made', async () => {
+  const { endpoint, open, made } = await startServer();
+  const channel = grpcChannels(inPlainText)(endpoint);
+  await new Promise<void>((resolve) => {
+    const connected = (): void => {
+      channel.close();
+      resolve();
+    };
+    channel.connect({ connected, failed: () => undefined });
+  });
+  await until(() => made() === 1 && open.size === 0, 'it is closed', 5_000);
+});
+
+test('a connection that is lost is not made anew: whoever had it decides where to go', async () => {
+  const { endpoint, open, made } = await startServer();
+  const channel = grpcChannels(inPlainText)(endpoint);
+  onTestFinished(() => channel.close());
+  const lost = new Promise((failed) => {
+    const connected = (): void => void until(() => open.size === 1, 'the server has it').then(cut);
+    const cut = (): void => [...open][0]!.destroy();
+    channel.connect({ connected, failed });
+  });
+  await lost;
+  await sleep(300);
+  expect(made()).toBe(1);
+});
+
+test('errors of the application keep their stack traces after a channel has made calls', async () => {
+  const { endpoint } = await startServer();
+  const channel = grpcChannels(inPlainText)(endpoint);
+  onTestFinished(() => channel.close());
+  channel.open(IGNORED, '');
+  expect(new Error('of the application').stack).toContain('given-up.test.ts');
+});

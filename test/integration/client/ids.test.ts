@@ -1,0 +1,140 @@
+/** Goal: no id comes twice, whatever clocks, pauses and restarts do, and ids sort by time. Method: a real cluster, time by hand. */
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { type Client, ids } from '../../../src/client/index.js';
+import { createIds, type IdsHost } from '../../../src/client/recipes/ids.js';
+import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { errorWith } from '../../support/errors.js';
+import { PATIENCE_MS } from '../../support/patience.js';
+
+let cluster: TestCluster;
+let client: Client;
+beforeAll(async () => {
+  cluster = await startTestCluster({ members: 1 });
+  client = cluster.connect();
+});
+afterAll(() => cluster.close());
+
+const log = { debug() {}, info() {}, warn() {}, error() {} };
+
+/** A process whose time passes when the test says so. */
+function processAt(startMs = 0) {
+  let nowMs = startMs;
+  const due = new Set<{ atMs: number; run: () => void }>();
+  const time = {
+    nowMs: () => nowMs,
+    after: (ms: number, run: () => void) => {
+      const timer = { atMs: nowMs + ms, run };
+      due.add(timer);
+      return () => void due.delete(timer);
+    },
+  } as unknown as IdsHost['time'];
+  const host: IdsHost = { client, time, log, who: 'test', aheadMs: 60_000, epochMs: 0 };
+  return {
+    host,
+    /** Without its timers: it stands still. */
+    sleep: (ms: number) => {
+      nowMs += ms;
+    },
+    pass: (ms: number) => {
+      nowMs += ms;
+      for (const timer of [...due].filter(({ atMs }) => atMs <= nowMs)) {
+        due.delete(timer);
+        timer.run();
+      }
+    },
+  };
+}
+
+test('ids of several processes are unique and rise, also from a process that begins again', async () => {
+  const makers = await Promise.all([1, 2, 3].map(() => ids(client, 'orders')));
+  const made = new Set<bigint>();
+  for (let i = 0; i < 3_000; i++) for (const maker of makers) made.add(maker.next());
+  expect(made.size).toBe(9_000);
+  const [first] = makers as [(typeof makers)[0]];
+  const [a, b] = [first.next(), first.next()];
+  expect(b > a && a > 0n).toBe(true);
+  await first.close();
+  expect(() => first.next()).toThrow(errorWith('CLOSED'));
+  // It gets the number that has just become free.
+  const again = await ids(client, 'orders');
+  expect(again.next() > b).toBe(true);
+  const texts = Array.from({ length: 50 }, () => again.text());
+  expect(texts).toEqual([...texts].sort());
+  expect(texts.every((text) => /^[0-9a-z]{13}$/.test(text))).toBe(true);
+  await Promise.all([again, ...makers].map((maker) => maker.close()));
+});
+
+test('who stood still for longer than he had time in advance makes no more until he has some', async () => {
+  const still = processAt();
+  const maker = await createIds(still.host, 'still');
+  maker.next();
+  still.sleep(61_000);
+  expect(() => maker.next()).toThrow(errorWith('UNAVAILABLE'));
+  await maker.close();
+});
+
+test('a process whose own clock starts anywhere begins behind what its number was used for', async () => {
+  const before = await createIds(processAt(1_000_000).host, 'clocks');
+  const last = before.next() as bigint;
+  await before.close();
+  const after = await createIds(processAt(5).host, 'clocks');
+  expect((after.next() as bigint) > last).toBe(true);
+  await after.close();
+});
+
+test('ids of 53 bits are numbers that JavaScript keeps exactly', async () => {
+  const maker = await ids(client, 'small', { bits: 53 });
+  const made = Array.from({ length: 1_000 }, () => maker.next());
+  expect(made.every(Number.isSafeInteger)).toBe(true);
+  expect(new Set(made).size).toBe(1_000);
+  await maker.close();
+});
+
+test('a number that somebody wrote by hand is left alone, and a wrong name or option is refused', async () => {
+  await client.put('/ids/odd/0', 'mine');
+  const maker = await ids(client, 'odd', { bits: 53 });
+  expect(Buffer.from((await client.get('/ids/odd/0'))!.data).toString()).toBe('mine');
+  await maker.close();
+  await expect(ids(client, 'a/b')).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: INVALID_ARGUMENT: name of ids: name must not contain /]`,
+  );
+  await expect(ids(client, 'a', { bits: 32 as 64 })).rejects.toThrow(
+    errorWith('INVALID_ARGUMENT', 'bits', '64', '53'),
+  );
+});
+
+/** A number that began late, as after a restored backup, had its promise cut at the first renewal: ids made until then could come again. */
+test('time that was taken in advance is never given back by taking more', async () => {
+  const late = processAt();
+  await client.put('/ids/late', 'of another cluster');
+  const maker = await createIds(late.host, 'late');
+  const node = async () => (await client.get('/ids/late/0'))!;
+  const untilIn = async () => JSON.parse(Buffer.from((await node()).data).toString()).until;
+  const { version } = (await node()).stat;
+  const promised = await untilIn();
+  late.pass(30_000);
+  await vi.waitFor(async () => expect((await node()).stat.version).toBe(version + 1), PATIENCE_MS);
+  expect(await untilIn()).toBeGreaterThanOrEqual(promised);
+  await maker.close();
+});
+
+/** All tried the same number again and again: of a hundred a fifth gave up. */
+test('a whole fleet that starts at once has a number for each', async () => {
+  const makers = await Promise.all(Array.from({ length: 100 }, () => ids(client, 'fleet')));
+  expect(new Set(makers.map((maker) => maker.next())).size).toBe(100);
+  await Promise.all(makers.map((maker) => maker.close()));
+});
+
+/** No number was ever free again: after 1024 starts of processes nobody could make ids any more. */
+test('the one number that has become free is found among all', async () => {
+  const untilMs = 2 ** 52;
+  const say = (maker: number) =>
+    JSON.stringify({ until: maker === 999 ? 0 : untilMs, who: 'test' });
+  await client.put('/ids/full', 'of another cluster');
+  const numbers = Array.from({ length: 1024 }, (_, maker) => maker);
+  await Promise.all(numbers.map((maker) => client.put(`/ids/full/${maker}`, say(maker))));
+  const maker = await ids(client, 'full');
+  expect(Number((maker.next() >> 12n) & 1023n)).toBe(999);
+  await expect(ids(client, 'full')).rejects.toThrow(errorWith('OVERLOADED', '1024', '/ids/full'));
+  await maker.close();
+});

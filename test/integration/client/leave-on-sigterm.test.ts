@@ -1,0 +1,33 @@
+/** A registered server that gets SIGTERM: its callers lose nothing, and it waits for nobody who only stays. */
+import { once } from 'node:events';
+import { Agent, createServer, get, type IncomingMessage } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { expect, onTestFinished, test } from 'vitest';
+import { startTestCluster } from '../../../src/testing/index.js';
+
+/** One answer over a connection that the agent keeps. */
+async function ask(agent: Agent, port: number): Promise<IncomingMessage> {
+  const [response] = (await once(get({ agent, port, host: '127.0.0.1' }), 'response')) as [
+    IncomingMessage,
+  ];
+  await once(response.resume(), 'end');
+  return response;
+}
+
+test('a caller that never pauses is told that its connection ends, and the server leaves', async () => {
+  const cluster = await startTestCluster({ members: 1 });
+  onTestFinished(() => cluster.close());
+  const server = createServer((_, response) => response.end('hello')).listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close().closeAllConnections());
+  const registration = await cluster.connect().register('web', server);
+  const agent = new Agent({ keepAlive: true });
+  const { port } = server.address() as AddressInfo;
+  await ask(agent, port);
+  const startMs = performance.now();
+  process.emit('SIGTERM');
+  while ((await ask(agent, port)).headers.connection !== 'close');
+  if (!registration.signal.aborted) await once(registration.signal, 'abort');
+  expect(registration.state).toBe('CLOSED');
+  expect(server.listening).toBe(false);
+  expect(performance.now() - startMs).toBeLessThan(3_000);
+});

@@ -1,0 +1,102 @@
+/** A client with saved lists, from the outside: what it leaves on disk, and how the next one starts. */
+import { readdirSync } from 'node:fs';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { RollFiles } from '../../../src/client/discovery/saved-rolls.js';
+import { type ClientOptions, connect } from '../../../src/client/index.js';
+import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { until } from '../../support/drill.js';
+import { errorWith } from '../../support/errors.js';
+import { newFolder, SUBJECT } from '../../support/client/saved-setup.js';
+
+/** Nobody listens there. */
+const NOWHERE = '127.0.0.1:1';
+
+let cluster: TestCluster;
+
+beforeAll(async () => {
+  cluster = await startTestCluster();
+});
+
+afterAll(() => cluster.close());
+
+function client(endpoints: string | readonly string[], options: ClientOptions) {
+  const made = connect(endpoints, options);
+  onTestFinished(() => made.close());
+  return made;
+}
+
+/** Two instances and the settings of a service, as a client that has closed left them. */
+async function leave(savedRolls: string): Promise<void> {
+  const caller = client(cluster.endpoints, { savedRolls });
+  const targets = [1, 2].map((port) => caller.register('s', { port }, { id: `i${port}` }));
+  for (const registration of await Promise.all(targets)) onTestFinished(() => registration.close());
+  await caller.admin.setService('s', { policy: 'round-robin' });
+  const discovery = await caller.discover('s').ready({ min: 2 });
+  await until(() => discovery.settings?.policy === 'round-robin', 'settings are known');
+  await caller.close();
+}
+
+describe('without a member', () => {
+  test('a client with a saved list is ready, picks, calls, and says how old that is', async () => {
+    const savedRolls = newFolder();
+    await leave(savedRolls);
+    const caller = client(NOWHERE, { savedRolls });
+    const discovery = await caller.discover('s').ready({ min: 2 });
+    expect(discovery.state).toBe('STALE');
+    expect(discovery.ageMs).toBeGreaterThanOrEqual(0);
+    const picked = [discovery.pick().id, discovery.pick().id];
+    expect(picked.sort()).toEqual(['i1', 'i2']);
+    expect(await discovery.run(async ({ port }) => port)).toBeGreaterThan(0);
+    const shown = { service: 's', state: 'STALE', balancer: 'round-robin' };
+    expect(discovery.describe()).toMatchObject(shown);
+  });
+
+  test('a client is not ready when fewer are UP in it than it wants', async () => {
+    const savedRolls = newFolder();
+    await leave(savedRolls);
+    const discovery = client(NOWHERE, { savedRolls }).discover('s');
+    const ready = discovery.ready({ min: 3, timeoutMs: 200 });
+    await expect(ready).rejects.toMatchObject({ code: 'TIMEOUT' });
+  });
+
+  test.each<[string, ClientOptions]>([
+    ['its option', { namespace: 'staging' }],
+    ['its token', { token: `rct_staging/ci.${'s'.repeat(43)}` }],
+  ])('a client in another namespace, by %s, is not served its list', async (_, options) => {
+    const savedRolls = newFolder();
+    await leave(savedRolls);
+    const discovery = client(NOWHERE, { savedRolls, ...options }).discover('s');
+    await expect(discovery.ready({ timeoutMs: 200 })).rejects.toMatchObject({ code: 'TIMEOUT' });
+    expect(discovery.instances).toEqual([]);
+  });
+
+  test('a client closes as quickly as ever, and leaves the file as it is', async () => {
+    const savedRolls = newFolder();
+    await leave(savedRolls);
+    const before = await new RollFiles(savedRolls).read(SUBJECT);
+    const caller = client(NOWHERE, { savedRolls });
+    await caller.discover('s').ready();
+    await caller.close();
+    expect(await new RollFiles(savedRolls).read(SUBJECT)).toEqual(before);
+  });
+});
+
+test('what a client leaves is of its cluster, at a revision, of a time', async () => {
+  const savedRolls = newFolder();
+  await leave(savedRolls);
+  const { roll } = (await new RollFiles(savedRolls).read(SUBJECT))!;
+  const { clusterId } = await client(cluster.endpoints, {}).status();
+  expect(roll!.history).toBe(`${clusterId}.1`);
+  expect(roll!.instances.map(({ id }) => id).sort()).toEqual(['i1', 'i2']);
+  expect(roll!.revision).toBeGreaterThan(0);
+  expect(Math.abs(Date.now() - roll!.currentAt)).toBeLessThan(60_000);
+  expect(readdirSync(savedRolls).length).toBe(1);
+});
+
+test('what is no folder is refused by name', () => {
+  for (const savedRolls of ['', 5 as never, null as never]) {
+    expect(() => connect(NOWHERE, { savedRolls })).toThrow(
+      errorWith('INVALID_ARGUMENT', 'savedRolls'),
+    );
+  }
+});

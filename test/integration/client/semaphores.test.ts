@@ -1,0 +1,101 @@
+/** Goal: never more holders than the limit says, in the order of asking, and nobody waits for a place that is free. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { type Client, connect, type Permit } from '../../../src/client/index.js';
+import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { errorWith } from '../../support/errors.js';
+import { lineOf, untilInLine } from '../../support/client/recipes-setup.js';
+
+let cluster: TestCluster;
+let clients: Client[];
+beforeAll(async () => {
+  cluster = await startTestCluster();
+  clients = Array.from({ length: 4 }, () => connect(cluster.endpoints));
+});
+afterAll(async () => {
+  await Promise.all(clients.map((client) => client.close()));
+  await cluster.close();
+});
+
+const at = (path: string) => clients.map((client) => client.semaphore(path, { limit: 2 }));
+
+test('the first in line hold it, whoever of them leaves makes room, and nobody has a token', async () => {
+  const [a, b, c, d] = at('/semaphores/render');
+  const [first, second] = [await a!.acquire(), await b!.acquire()];
+  expect(first).not.toHaveProperty('fencingToken');
+  const order: string[] = [];
+  const note = (who: string) => (held: Permit) => {
+    order.push(who);
+    return held;
+  };
+  const third = c!.acquire().then(note('c'));
+  await untilInLine(clients[0]!, '/semaphores/render', 3);
+  const fourth = d!.acquire().then(note('d'));
+  await untilInLine(clients[0]!, '/semaphores/render', 4);
+  await expect(a!.acquire({ timeoutMs: 0 })).rejects.toMatchObject({ code: 'TIMEOUT' });
+  // Not the one in front of those who wait.
+  await first.release();
+  const held = await third;
+  expect(order).toEqual(['c']);
+  await second.release();
+  await (await fourth).release();
+  await held.release();
+  expect(order).toEqual(['c', 'd']);
+  expect(await lineOf(clients[0]!, '/semaphores/render')).toEqual([]);
+});
+
+test('many who come and go are never more than the limit, and all have a turn', async () => {
+  let [now, most, turns] = [0, 0, 0];
+  const work = async (client: Client) => {
+    for (let i = 0; i < 5; i++)
+      await client.semaphore('/semaphores/busy', { limit: 3 }).run(async ({ signal }) => {
+        most = Math.max(most, ++now);
+        await sleep(5);
+        now--;
+        turns++;
+        expect(signal.aborted).toBe(false);
+      });
+  };
+  await Promise.all([...clients, ...clients].map(work));
+  expect(most).toBeLessThanOrEqual(3);
+  expect([now, turns]).toEqual([0, 40]);
+});
+
+test('two programs that name different limits are told so, and so is one that takes it for a lock', async () => {
+  const [a, b] = at('/semaphores/odd');
+  const held = await a!.acquire();
+  const other = clients[1]!.semaphore('/semaphores/odd', { limit: 3 });
+  await expect(other.acquire()).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: INVALID_ARGUMENT: /semaphores/odd is used by a semaphore with the limit 2 already, and this is a semaphore with the limit 3: say the same limit everywhere, or take another path]`,
+  );
+  await expect(
+    clients[1]!.lock('/semaphores/odd').acquire(),
+  ).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: INVALID_ARGUMENT: /semaphores/odd is used by a semaphore with the limit 2 already, and this is a lock for one holder: say the same limit everywhere, or take another path]`,
+  );
+  await (await b!.acquire()).release();
+  await held.release();
+  expect(await lineOf(clients[0]!, '/semaphores/odd')).toEqual([]);
+});
+
+test('who does not want to wait gets a place that is free, and is told of another limit, too', async () => {
+  const now = { timeoutMs: 0 };
+  const [a, b, c] = at('/semaphores/now');
+  const held = await a!.acquire(now);
+  const other = clients[1]!.semaphore('/semaphores/now', { limit: 3 });
+  await expect(other.acquire(now)).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: INVALID_ARGUMENT: /semaphores/now is used by a semaphore with the limit 2 already, and this is a semaphore with the limit 3: say the same limit everywhere, or take another path]`,
+  );
+  const lock = clients[1]!.lock('/semaphores/now');
+  await expect(lock.acquire(now)).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: INVALID_ARGUMENT: /semaphores/now is used by a semaphore with the limit 2 already, and this is a lock for one holder: say the same limit everywhere, or take another path]`,
+  );
+  const second = await b!.acquire(now);
+  await expect(c!.acquire(now)).rejects.toMatchObject({ code: 'TIMEOUT' });
+  await Promise.all([held.release(), second.release()]);
+});
+
+test.each([0, -1, 1.5, 1001, '3'])('%j is no limit', (limit) => {
+  const wrong = () => clients[0]!.semaphore('/semaphores/wrong', { limit: limit as number });
+  expect(wrong).toThrow(errorWith('INVALID_ARGUMENT', 'limit', '1000'));
+});

@@ -1,0 +1,90 @@
+/**
+ * A server with a token that is renewed in place, as Kubernetes does it for service accounts: its streams end with the old
+ * one, and neither its session, nor its registration, nor a write notices.
+ */
+import { mkdir, mkdtemp, rename, rm, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import type { Client, Session } from '../../../src/client/types.js';
+import { eventually, Harness } from '../../support/doors/grpc/harness.js';
+import { AUDIENCE, TestIssuer } from '../../support/issuer.js';
+
+/** What members allow for clocks that differ. */
+const LEEWAY_S = 30;
+
+let harness: Harness;
+let issuer: TestIssuer;
+let admin: Client;
+let folder: string;
+
+beforeAll(async () => {
+  [harness, issuer] = await Promise.all([Harness.start(), TestIssuer.start()]);
+  await eventually(() => harness.member.service.clusterVersion >= 7);
+  admin = connect(harness.address, { token: (await harness.file('owner.token')).trim() });
+  const { access } = admin.admin;
+  await access.setIssuer('k8s', { issuer: issuer.url, audience: AUDIENCE });
+  await access.setRoles('cert:ann', ['admin']);
+  await access.setRoles('jwt:k8s:system:serviceaccount:prod:*', ['operator']);
+  await access.setMode('enforce', { acceptStrangersAsMembers: true });
+  folder = await mkdtemp(join(tmpdir(), 'rollcall-projected-'));
+  process.env.ROLLCALL_TOKEN_FILE = join(folder, 'token');
+});
+
+afterAll(async () => {
+  delete process.env.ROLLCALL_TOKEN_FILE;
+  await admin.close();
+  await Promise.all([harness.stop(), issuer.stop(), rm(folder, { recursive: true })]);
+});
+
+/** As a projected volume: `token` leads through a link that is replaced. Ends so many seconds from now. */
+async function project(version: string, seconds: number): Promise<string> {
+  const exp = Math.floor(Date.now() / 1000) + seconds - LEEWAY_S;
+  const token = await issuer.sign({ sub: 'system:serviceaccount:prod:web', exp });
+  await mkdir(join(folder, version));
+  await writeFile(join(folder, version, 'token'), token);
+  await symlink(version, join(folder, '..next'));
+  await rename(join(folder, '..next'), join(folder, '..data'));
+  return token;
+}
+
+/** Until told to stop; answers how many. */
+async function write(session: Session, path: string, stop: AbortSignal): Promise<number> {
+  let count = 0;
+  for (; !stop.aborted; count++) await session.set(path, String(count));
+  return count;
+}
+
+test('a session and its registration live on, and no write fails', async () => {
+  const first = await project('1', 7);
+  await symlink(join('..data', 'token'), join(folder, 'token'));
+  await using client = connect(harness.address);
+  const session = await client.session({ graceMs: 250 });
+  await project('2', 3_600);
+  const paths = ['/a', '/b', '/c', '/d'];
+  for (const path of paths) await session.create(path, '', { kind: 'ephemeral' });
+  const spec = { address: '10.0.0.1', port: 80 };
+  const registration = await client.register('web', spec, { graceMs: 250 });
+  const { revision } = registration;
+
+  const stop = new AbortController();
+  const writes = Promise.all(paths.map((path) => write(session, path, stop.signal)));
+  await using stale = connect(harness.address, { token: first, timeoutMs: 1_000 });
+  const isWorthless = () =>
+    stale.services().then(
+      () => false,
+      (error) => error.code,
+    );
+  await expect.poll(isWorthless, { timeout: 10_000, interval: 100 }).toBe('UNAUTHENTICATED');
+  await sleep(1_000);
+  stop.abort();
+
+  for (const count of await writes) expect(count).toBeGreaterThan(0);
+  expect(await admin.admin.departures('web')).toEqual([]);
+  expect(registration.state).toBe('REGISTERED');
+  expect(registration.revision).toBe(revision);
+  const found = await admin.admin.session(session.id);
+  expect(found).toMatchObject({ nodes: paths.length, epoch: 2 });
+});

@@ -1,0 +1,234 @@
+/** Clients of a cluster that enforces its rules: with a token, without, and with one that is worth nothing any more. */
+import { mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { inspect } from 'node:util';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { accessCalls } from '../../../src/client/admin/admin.js';
+import { connect } from '../../../src/client/index.js';
+import type { Client } from '../../../src/client/types.js';
+import { eventually, Harness } from '../../support/doors/grpc/harness.js';
+import { mentioning } from '../../support/errors.js';
+import { PATIENCE_MS } from '../../support/patience.js';
+
+let harness: Harness;
+let admin: Client;
+let caller: string;
+
+beforeAll(async () => {
+  harness = await Harness.start();
+  await eventually(() => harness.member.service.clusterVersion >= 7);
+  admin = connect(harness.address, { token: (await harness.file('owner.token')).trim() });
+  await admin.create('/config', 'x');
+  caller = await admin.admin.access.createToken('shop', { roles: ['caller'] });
+  await admin.admin.access.setRoles('cert:ann', ['admin']);
+  await admin.admin.access.setMode('enforce', { acceptStrangersAsMembers: true });
+});
+
+afterAll(async () => {
+  await admin.close();
+  await harness.stop();
+});
+
+async function withToken<T>(
+  token: Parameters<typeof connect>[1],
+  use: (client: Client) => Promise<T>,
+) {
+  const client = connect(harness.address, { timeoutMs: 3_000, ...token });
+  try {
+    return await use(client);
+  } finally {
+    await client.close();
+  }
+}
+
+test('a client with a token does what its roles allow, and hears what it lacks', async () => {
+  await withToken({ token: caller }, async (client) => {
+    expect(await client.services()).toEqual([]);
+    await using discovery = client.discover('web');
+    await discovery.ready({ min: 0 });
+    await expect(client.get('/config')).rejects.toMatchObject({
+      code: 'DENIED',
+      message: mentioning('token:shop', 'read /config'),
+    });
+  });
+});
+
+test.each([
+  ['without a token', {}, 'DENIED'],
+  ['with one that nobody made', { token: `rct_no.${'x'.repeat(43)}` }, 'UNAUTHENTICATED'],
+])('a client %s is told so at once', async (_, options, code) => {
+  await withToken(options, async (client) => {
+    await expect(client.get('/config')).rejects.toMatchObject({ code });
+    await expect(client.status()).rejects.toMatchObject({ code });
+    await expect(client.session()).rejects.toMatchObject({ code });
+    await expect(client.discover('web').ready()).rejects.toMatchObject({ code });
+    await expect(client.value('/config').ready()).rejects.toMatchObject({ code });
+  });
+});
+
+test('the audit says who changed the members, whatever he calls himself', async () => {
+  await admin.admin.setVoters(3, { who: 'ann as cert:ann' });
+  const acts = admin.admin.audit();
+  const { value } = await acts[Symbol.asyncIterator]().next();
+  expect(value).toMatchObject({ action: 'memberVoters', who: 'ann as cert:ann as member:a' });
+});
+
+test('a token whose whole name cannot be told is not made, and none is replaced for it', async () => {
+  const act = vi.fn(async () => ({ revision: 1 }));
+  const questions = { read: () => Promise.reject(new Error('no answer')), act };
+  const access = accessCalls(questions as never, '');
+  await expect(access.createToken('ci', { roles: ['operator'] })).rejects.toThrow('no answer');
+  expect(act).not.toHaveBeenCalled();
+});
+
+test('a token whose name no header can hold is not made', async () => {
+  const made = admin.admin.access.createToken('büro', { roles: ['caller'] });
+  await expect(made).rejects.toMatchObject({
+    code: 'INVALID_ARGUMENT',
+    message: mentioning('name', '2', 'U+00FC'),
+  });
+});
+
+test('a new token in the file is taken without a new client', async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'rollcall-token-'));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  const file = join(folder, 'token');
+  await writeFile(file, caller);
+  process.env.ROLLCALL_TOKEN_FILE = file;
+  try {
+    await withToken({}, async (client) => {
+      await client.services();
+      const next = await admin.admin.access.createToken('next', { roles: ['admin'] });
+      // Half written: the former one is shown meanwhile.
+      await writeFile(file, '');
+      await client.services();
+      await writeFile(`${file}.new`, `${next}\n`);
+      await rename(`${file}.new`, file);
+      await client.admin.access.rules();
+    });
+  } finally {
+    delete process.env.ROLLCALL_TOKEN_FILE;
+  }
+});
+
+test('a server whose token has ended is back on the roll with the next one', async () => {
+  const { access } = admin.admin;
+  let token = await access.createToken('server1', { roles: ['service'] });
+  const client = connect(harness.address, { token: () => token });
+  const terms = { id: 'a', sessionTimeoutMs: 2_000 };
+  const registration = await client.register('web', { address: '10.0.0.1', port: 80 }, terms);
+  const count = async () => (await admin.instances('web')).instances.length;
+  await access.remove('token', 'server1', { acceptLosses: true });
+  await expect.poll(count, { timeout: PATIENCE_MS }).toBe(0);
+  // The roll knows at once, the client once its session is over.
+  await expect.poll(() => registration.state, { timeout: PATIENCE_MS }).toBe('REGISTERING');
+  token = await access.createToken('server2', { roles: ['service'] });
+  await expect.poll(count, { timeout: PATIENCE_MS }).toBe(1);
+  expect(registration.state).toBe('REGISTERED');
+  await client.close();
+}, 60_000);
+
+test.each([
+  ['all roles', undefined],
+  ['the one that it needs', ['write /other']],
+])(
+  'a caller that loses %s keeps its list, and follows again once it is let in',
+  async (_, left) => {
+    const { access } = admin.admin;
+    const may = ['read web', 'read /config'];
+    const at = { address: '10.0.0.1', port: 80 };
+    const soon = { timeout: PATIENCE_MS };
+    await access.setRole('mine', may);
+    const token = await access.createToken('mine', { roles: ['mine'] });
+    await using a = await admin.register('web', at, { id: 'a' });
+    await withToken({ token }, async (client) => {
+      const [web, value] = [client.discover('web'), client.value('/config')];
+      await Promise.all([web.ready(), value.ready()]);
+      const states = () => [web.state, value.state];
+      if (left === undefined) await access.remove('role', 'mine', { acceptLosses: true });
+      else await access.setRole('mine', left);
+      await expect.poll(states, soon).toEqual(['STALE', 'STALE']);
+      expect([web.pick().id, value.value]).toEqual([a.id, 'x']);
+      await access.setRole('mine', may);
+      await using b = await admin.register('web', at, { id: 'b' });
+      await expect.poll(() => web.instances.map(({ id }) => id), soon).toEqual([a.id, b.id]);
+      await expect.poll(states, soon).toEqual(['LIVE', 'LIVE']);
+    });
+  },
+  40_000,
+);
+
+test.each([
+  ['the option', (token: string) => ({ token })],
+  ['a function', (token: string) => ({ token: () => token })],
+  [
+    'ROLLCALL_TOKEN',
+    (token: string) => {
+      vi.stubEnv('ROLLCALL_TOKEN', token);
+      return {};
+    },
+  ],
+])('white space around the token of %s is none of it', async (_, give) => {
+  try {
+    await withToken(give(` ${caller}\r\n`), async (client) => {
+      await client.services();
+      await client.status();
+    });
+  } finally {
+    vi.unstubAllEnvs();
+  }
+});
+
+test.each([
+  ['with a line break inside', 'se\ncret', /\b3\b.*U\+000A/],
+  ['with a letter that no header holds', 'secr\u{1f600}et', /\b5\b.*U\+1F600/],
+])('a token %s is refused where it is given, and never shown', (_, token, reason) => {
+  const attempt = () => connect(harness.address, { token });
+  expect(attempt).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }));
+  expect(attempt).toThrow(reason);
+  expect(attempt).not.toThrow(/se\ncret|secr/);
+});
+
+const wrong = (value: unknown) => (() => value) as () => string;
+const throwing = (error: Error) => () => {
+  throw error;
+};
+
+const late = (async () => Promise.reject(new Error('later'))) as unknown as () => string;
+
+describe('A function that gives no token', () => {
+  const hidden = 'rct_web.hidden';
+  test.each([
+    ['throws', throwing(new Error(`no vault for ${hidden}`))],
+    ['cannot parse its file', throwing(new SyntaxError(`"${hidden}" is not JSON`))],
+    ['is asynchronous and fails', late],
+    ['returns a number', wrong(5)],
+    ['returns an object', wrong({ token: hidden })],
+    ['returns null', wrong(null)],
+    ['returns what no header holds', () => `${hidden}\nx`],
+  ])('and %s fails calls with the reason, and the client goes on', async (_, bad) => {
+    let token: () => string = bad;
+    const said: unknown[] = [];
+    const note = (...args: unknown[]) => void said.push(args);
+    const logger = { debug: note, info: note, warn: note, error: note };
+    await withToken({ token: () => token(), logger }, async (client) => {
+      const calls = [client.services(), client.status(), client.session(), client.get('/config')];
+      const messages = new Set<string>();
+      for (const failed of await Promise.allSettled(calls)) {
+        const { reason: error } = failed as PromiseRejectedResult;
+        expect(error).toMatchObject({ code: 'UNAUTHENTICATED', outcome: 'not-applied' });
+        messages.add(error.message.replace('UNAUTHENTICATED: ', ''));
+      }
+      expect([...messages]).toMatchSnapshot();
+      expect([...messages].join()).not.toContain('hidden');
+      token = () => caller;
+      await expect.poll(() => client.services().catch(() => undefined)).toBeDefined();
+      // A connection that lives needs no other token.
+      token = bad;
+      await client.status();
+      expect(said.flat()).toEqual(expect.arrayContaining([...messages]));
+      expect(inspect(said, { depth: 20 })).not.toContain('hidden');
+    });
+  });
+});

@@ -1,0 +1,124 @@
+/** A value that is followed: what its reader sees while the cluster is well, away, behind, or holds nonsense. */
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import type { Client, ValueSnapshot } from '../../../src/client/index.js';
+import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+
+let cluster: TestCluster;
+let client: Client;
+let paths = 0;
+const fresh = (): string => `/config/v${paths++}`;
+
+interface Limits {
+  readonly rps: number;
+}
+
+/** As a schema's parser: throws for what is none. */
+function parseLimits(text: string): Limits {
+  const found = JSON.parse(text) as Partial<Limits>;
+  if (typeof found.rps !== 'number') throw new TypeError('rps must be a number');
+  return { rps: found.rps };
+}
+
+beforeAll(async () => {
+  cluster = await startTestCluster();
+  client = cluster.connect({ timeoutMs: 20_000 });
+});
+
+afterAll(() => cluster.close());
+
+test('is there at once, typed, and follows every change', async () => {
+  const path = fresh();
+  await client.put(path, '{"rps":100}');
+  await using limits = await client.value(path, { parse: parseLimits }).ready();
+  expect([limits.value, limits.state, limits.ageMs]).toEqual([{ rps: 100 }, 'LIVE', 0]);
+  const seen: (number | undefined)[] = [];
+  using _listening = limits.subscribe(({ value }) => seen.push(value?.rps));
+  const { revision } = await client.put(path, '{"rps":200}');
+  await expect.poll(() => limits.value?.rps).toBe(200);
+  expect([limits.revision, seen]).toEqual([revision, [100, 200]]);
+});
+
+test('is text without a parser; a loop sees the present one first, and ends when it is closed', async () => {
+  const path = fresh();
+  await client.put(path, 'a');
+  const name = client.value(path);
+  const seen: ValueSnapshot<string>[] = [];
+  for await (const snapshot of name) {
+    seen.push(snapshot);
+    if (snapshot.value === 'a') await client.put(path, 'b');
+    else await name.close();
+  }
+  expect(seen.map(({ value }) => value)).toEqual(['a', 'b']);
+  expect([name.state, name.value]).toEqual(['CLOSED', 'b']);
+  expect(client.describe().watches.filter((watch) => watch.path === path)).toEqual([]);
+});
+
+test('is confirmed to be none when there is no node, and comes and goes with it', async () => {
+  const path = fresh();
+  await using flag = await client.value(path).ready();
+  expect([flag.value, flag.state]).toEqual([undefined, 'CONFIRMED_EMPTY']);
+  await client.put(path, 'on');
+  await expect.poll(() => [flag.value, flag.state]).toEqual(['on', 'LIVE']);
+  await client.delete(path);
+  await expect.poll(() => [flag.value, flag.state]).toEqual([undefined, 'CONFIRMED_EMPTY']);
+});
+
+test('keeps the last good value when the data is none, says why, and goes on', async () => {
+  const path = fresh();
+  await client.put(path, '{"rps":1}');
+  await using limits = await client.value(path, { parse: parseLimits }).ready();
+  await client.put(path, '{"rps":"many"}');
+  await expect.poll(() => limits.problem?.message).toContain('rps must be a number');
+  expect(limits.value).toEqual({ rps: 1 });
+  await client.put(path, '{"rps":2}');
+  await expect.poll(() => [limits.value?.rps, limits.problem]).toEqual([2, undefined]);
+});
+
+test('rejects at once when the first data found is none', async () => {
+  const path = fresh();
+  await client.put(path, 'nonsense');
+  await using limits = client.value(path, { parse: parseLimits });
+  const failure = expect.objectContaining({ code: 'INVALID_ARGUMENT', cause: expect.any(Error) });
+  await expect(limits.ready()).rejects.toEqual(failure);
+});
+
+test('is STALE with its age while no quorum stands, never empty, and LIVE again after', async () => {
+  const own = await startTestCluster();
+  onTestFinished(() => own.close());
+  const near = own.connect();
+  await near.put('/config/x', 'kept');
+  await using value = await near.value('/config/x').ready();
+  const states: string[] = [];
+  using _listening = value.subscribe((snapshot) => {
+    states.push(`${snapshot.state} ${snapshot.value}`);
+  });
+  for (const { name } of own.members) own.pause(name);
+  await expect.poll(() => value.state, { timeout: 10_000 }).toBe('STALE');
+  expect(value.value).toBe('kept');
+  expect(value.ageMs).toBeGreaterThan(1_000);
+  for (const { name } of own.members) own.resume(name);
+  await expect.poll(() => value.state, { timeout: 10_000 }).toBe('LIVE');
+  expect(new Set(states)).toEqual(new Set(['LIVE kept', 'STALE kept']));
+}, 30_000);
+
+test('is not known before a member has answered: ready() says so in time', async () => {
+  const own = await startTestCluster({ members: 1 });
+  onTestFinished(() => own.close());
+  const far = own.connect();
+  own.pause('r1');
+  await using value = far.value('/config/x');
+  await expect(value.ready({ timeoutMs: 200 })).rejects.toMatchObject({ code: 'TIMEOUT' });
+  expect([value.state, value.value]).toEqual(['PENDING', undefined]);
+  own.resume('r1');
+});
+
+test('ends with its client, and refuses what is no path', async () => {
+  const own = cluster.connect();
+  const value = await own.value(fresh()).ready();
+  await own.close();
+  expect(value.state).toBe('CLOSED');
+  await expect(value.ready()).rejects.toMatchObject({ code: 'CLOSED' });
+  expect(() => client.value('config')).toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: INVALID_ARGUMENT: path must start with /]`,
+  );
+});

@@ -1,0 +1,89 @@
+/** How many sessions a held registration leaves behind when its cluster, or its id, is not to be had. */
+import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
+import { expect, onTestFinished, test } from 'vitest';
+import { HoldState } from '../../../../src/gen/index.js';
+import { codec, ERROR_TRAILER, services } from '../../../../src/rpc/definitions.js';
+import { startTestCluster } from '../../../../src/testing/index.js';
+import { until } from '../../../support/drill.js';
+
+async function setUp(members: 1 | 3) {
+  const cluster = await startTestCluster({ members });
+  onTestFinished(() => cluster.close());
+  const client = cluster.connect({ timeoutMs: 20_000 });
+  const caller = new Client(cluster.endpoints[0]!, credentials.createInsecure());
+  onTestFinished(() => caller.close());
+  const hold = (id: string, port: number, graceMs = 2_000) => {
+    const { path, requestSerialize, responseDeserialize } = services.Catalog.Hold;
+    const place = { service: 'held', id, port, address: '10.0.0.1' };
+    const terms = { ...place, label: 'holder', sessionTimeoutMs: 60_000, graceMs };
+    const call = caller.makeServerStreamRequest(path, requestSerialize, responseDeserialize, terms);
+    const ended = new Promise<void>((resolve) => call.on('error', () => resolve()));
+    call.on('data', () => undefined);
+    return { call, ended };
+  };
+  const held = async () => {
+    let found = 0;
+    for await (const { label } of client.admin.sessions()) if (label === 'holder') found++;
+    return found;
+  };
+  return { cluster, client, caller, hold, held };
+}
+
+test('a hold that began without a quorum has one session when there is one again', async () => {
+  const { cluster, client, hold, held } = await setUp(3);
+  const [, second, third] = cluster.members.map(({ name }) => name);
+  for (const name of [second!, third!]) cluster.pause(name);
+  const holds = ['a', 'b', 'c'].map((id, i) => hold(id, i + 1));
+  // Longer than a member keeps a request waiting unless it is told to.
+  await new Promise((resolve) => setTimeout(resolve, 7_000));
+  for (const name of [second!, third!]) cluster.resume(name);
+  await until(async () => (await client.instances('held')).instances.length === 3, 'all are held');
+  expect(await held()).toBe(3);
+  for (const { call } of holds) call.cancel();
+});
+
+test('holds that are refused leave no session', async () => {
+  const { client, hold, held } = await setUp(1);
+  const { call } = hold('x', 1);
+  await until(async () => (await client.instances('held')).instances.length === 1, 'it is held');
+  for (let port = 2; port < 7; port++) await hold('x', port, 0).ended;
+  await until(async () => (await held()) === 1, 'only that of the holder is left');
+  const departures = await client.admin.departures('held');
+  expect(departures).toEqual([]);
+  call.cancel();
+});
+
+test('whoever may only register holds his place, and hears who takes it', async () => {
+  const { cluster, client, caller } = await setUp(1);
+  const { access } = client.admin;
+  await access.setRole('web', ['register web-*']);
+  const token = await access.createToken('web', { roles: ['web'] });
+  const admin = cluster.connect({ token: await access.createToken('ann', { roles: ['admin'] }) });
+  await admin.admin.access.setMode('enforce');
+  const metadata = new Metadata();
+  metadata.set('authorization', `Bearer ${token}`);
+  const hold = (place: object) => {
+    const { path, requestSerialize, responseDeserialize } = services.Catalog.Hold;
+    const terms = { service: 'web-pay', address: '10.0.0.1', sessionTimeoutMs: 60_000, ...place };
+    const call = caller.makeServerStreamRequest(
+      ...([path, requestSerialize, responseDeserialize, terms, metadata] as const),
+    );
+    const said: Record<string, unknown>[] = [];
+    call.on('data', (message) => said.push(message));
+    const ended = new Promise<ServiceError>((resolve) => call.on('error', resolve));
+    return { call, said, ended };
+  };
+  const first = hold({ id: 'a', port: 1 });
+  await until(() => first.said.length > 0, 'it is held');
+  await admin.admin.drain('web-pay', 'a');
+  await until(() => first.said.length > 1, 'it hears that it is to drain');
+  const second = hold({ id: 'a', port: 2, takeover: true });
+  await until(
+    () => first.said.at(-1)!.hold === HoldState.REPLACED,
+    'it hears that it was replaced',
+  );
+  expect(first.said.at(-1)).toMatchObject({ instance: { address: '10.0.0.1', port: 2 } });
+  await admin.deregister('web-pay', 'a');
+  const [detail] = (await second.ended).metadata.get(ERROR_TRAILER);
+  expect(codec('ErrorDetail').decode(detail as Buffer).code).toBe('DEREGISTERED');
+});

@@ -1,0 +1,55 @@
+/** Nobody connects any more to an instance that has left the roll, whoever listens at its place by then. */
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { installResolver } from '../../../../src/integrations/grpc/index.js';
+import { startTestCluster } from '../../../../src/testing/index.js';
+import { until } from '../../../support/drill.js';
+import { createCaller, GENERATIONS, startServer } from '../../../support/integrations/grpc/support.js';
+
+/** Of grpc-js before it tries again, and of the watch of its health at first. */
+const PAUSE_MS = 250;
+
+describe.each(GENERATIONS)('with %s', (_name, grpc) => {
+  test.each([
+    ['its calls', {}],
+    ['the watch of its health', { health: true }],
+  ])('%s', async (_what, options) => {
+    const cluster = await startTestCluster({ members: 1 });
+    onTestFinished(() => cluster.close());
+    const client = cluster.connect();
+    installResolver(client, { grpc, ...options });
+    const caller = createCaller(grpc, 'rollcall:///web', {
+      'grpc.initial_reconnect_backoff_ms': 'health' in options ? 60_000 : PAUSE_MS,
+    });
+    onTestFinished(() => caller[Symbol.dispose]());
+    const serve = async (name: string) => {
+      const server = await startServer(name, { health: 'SERVING' });
+      onTestFinished(() => server[Symbol.asyncDispose]());
+      const registration = await client.register('web', { port: server.port }, { id: name });
+      return { server, registration };
+    };
+    const spread = async () => Object.keys(await caller.spread(6).catch(() => ({}))).join();
+    const { server, registration } = await serve('a');
+    await serve('b');
+    await until(async () => (await spread()).length === 3, 'both are called');
+    server.cut();
+    await until(async () => (await spread()) === 'b', 'one is gone');
+    // By now each has tried to connect again, in vain.
+    await sleep(2 * PAUSE_MS);
+    await registration.close();
+    await until(() => client.describe().discoveries[0]!.instances.length === 1, 'it has left');
+
+    const next = createServer().listen(server.port, '127.0.0.1');
+    onTestFinished(() => void next.close());
+    let connections = 0;
+    next.on('connection', (socket) => {
+      connections++;
+      socket.on('error', () => {});
+    });
+    await once(next, 'listening');
+    await sleep(4 * PAUSE_MS);
+    expect(connections).toBe(0);
+  });
+});

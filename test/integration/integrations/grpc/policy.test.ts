@@ -1,0 +1,230 @@
+/** The view's own balancing under channels of both generations of grpc-js: who is left out, and what is told. */
+
+import type { ServiceError } from '@grpc/grpc-js';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import type { Client, ClientDescription } from '../../../../src/client/index.js';
+import { installResolver, type ResolverOptions } from '../../../../src/integrations/grpc/index.js';
+import { fieldsOf } from '../../../../src/roll/split.js';
+import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+import { until } from '../../../support/drill.js';
+import { collectUncaught } from '../../../support/uncaught.js';
+import {
+  type Caller,
+  createCaller,
+  GENERATIONS,
+  type NamedServer,
+  startServer,
+} from '../../../support/integrations/grpc/support.js';
+
+const UNAVAILABLE = 14;
+const INVALID = 3;
+
+describe.each(GENERATIONS)('with %s', (_name, grpc) => {
+  let cluster: TestCluster;
+  let client: Client;
+  const servers: NamedServer[] = [];
+  const callers: Caller[] = [];
+
+  beforeEach(async () => {
+    cluster = await startTestCluster({ members: 1 });
+    client = cluster.connect();
+  });
+
+  afterEach(async () => {
+    for (const caller of callers.splice(0)) caller[Symbol.dispose]();
+    await cluster.close();
+    for (const server of servers.splice(0)) await server[Symbol.asyncDispose]();
+  });
+
+  async function serve(
+    name: string,
+    { port = 0, role = '', version = '7' } = {},
+  ): Promise<NamedServer> {
+    const server = await startServer(name, { port });
+    servers.push(server);
+    const target = { address: '127.0.0.1', port: server.port, tags: { role, version } };
+    await client.register('web', target, { id: name });
+    return server;
+  }
+
+  /** Resolves when it has reached as many. */
+  async function call(
+    count: number,
+    options: ResolverOptions = {},
+    config: object = {},
+  ): Promise<Caller> {
+    installResolver(client, { grpc, balancer: 'round-robin', ...options });
+    const caller = createCaller(grpc, 'rollcall:///web', {
+      'grpc.service_config': JSON.stringify(config),
+      'grpc.initial_reconnect_backoff_ms': 60_000,
+    });
+    callers.push(caller);
+    await until(async () => Object.keys(await caller.spread(6)).length === count, 'all are called');
+    return caller;
+  }
+
+  const view = (): ClientDescription['discoveries'][number] => client.describe().discoveries[0]!;
+
+  test('a server that hangs is left after five calls whose time was up', async () => {
+    const hung = await serve('hung');
+    await serve('a');
+    const caller = await call(2);
+    hung.hold();
+    const failures: unknown[] = [];
+    const ask = () => caller.who({ withinMs: 300 }).catch((error: unknown) => failures.push(error));
+    await until(async () => {
+      await ask();
+      return view().instances.some(({ ejectedForMs }) => ejectedForMs > 0);
+    }, 'it is ejected');
+    expect(await caller.spread(10)).toEqual({ a: 10 });
+    expect(failures).toHaveLength(5);
+    hung.letGo();
+  });
+
+  test('two versions share the users by their keys, and channels that know no keys are shown the old one', async () => {
+    await serve('new', { version: '8' });
+    await serve('old');
+    const pick = () => ({ key: user });
+    let user = 'ann';
+    const caller = await call(2, { pick: () => ({}) });
+    const split = (weight: number) =>
+      client.admin.setService('web', {
+        fields: fieldsOf({ tag: 'version', value: '8', weight, seed: 's' }),
+      });
+    await split(0);
+    await until(async () => (await caller.spread(10)).old === 10, 'nobody meets the new one');
+    const keyed = await call(1, { pick });
+    await split(50);
+    const users = Array.from({ length: 12 }, (_, place) => `user-${place}`);
+    const met = async () => {
+      const names: string[] = [];
+      for (user of users) names.push(await keyed.who());
+      return names;
+    };
+    await until(async () => new Set(await met()).size === 2, 'both are met');
+    expect(await met()).toEqual(await met());
+    const alone = await call(1, {}, { loadBalancingConfig: [{ pick_first: {} }] });
+    await split(0);
+    await until(
+      async () => (await alone.who()) === 'old',
+      'it is told without a change of the roll',
+    );
+  });
+
+  test('what counts against a server is for the caller to say', async () => {
+    const odd = await serve('odd');
+    await serve('a');
+    const caller = await call(2, { isFailure: (code) => code === INVALID });
+    odd.fail(UNAVAILABLE);
+    for (let i = 0; i < 20; i++) await caller.who().catch(() => undefined);
+    expect(view().instances.map(({ ejectedForMs }) => ejectedForMs)).toEqual([0, 0]);
+    odd.fail(INVALID);
+    for (let i = 0; i < 20; i++) await caller.who().catch(() => undefined);
+    expect(view().instances[0]!.ejectedForMs).toBeGreaterThan(0);
+  });
+
+  test('what grpc-js tries again goes to another server', async () => {
+    const bad = await serve('bad');
+    await serve('a');
+    await serve('b');
+    const retryPolicy = {
+      ...{ maxAttempts: 2, initialBackoff: '0.001s', maxBackoff: '0.001s', backoffMultiplier: 1 },
+      retryableStatusCodes: ['UNAVAILABLE'],
+    };
+    const config = { methodConfig: [{ name: [{}], retryPolicy }] };
+    const options = { balancer: 'random', balancing: { ejection: false, breaker: false } } as const;
+    const caller = await call(3, options, config);
+    bad.fail(UNAVAILABLE);
+    const before = bad.answered;
+    const names = Object.keys(await caller.spread(60)).sort();
+    expect(names).toEqual(['a', 'b']);
+    expect(bad.answered).toBeGreaterThan(before);
+  });
+
+  test('a call is picked for by what its metadata says', async () => {
+    await serve('a', { role: 'primary' });
+    await serve('b');
+    const pick: ResolverOptions['pick'] = (metadata) =>
+      metadata.get('key')[0] === 'write' ? { role: 'primary' } : {};
+    const caller = await call(2, { pick });
+    for (let i = 0; i < 6; i++) expect(await caller.who({ key: 'write' })).toBe('a');
+    installResolver(client, { grpc, pick: () => ({ role: 'nobody' }), scheme: 'odd' });
+    const odd = createCaller(grpc, 'odd:///web');
+    callers.push(odd);
+    const failure = await odd.who().catch((error: unknown) => error);
+    expect(failure).toMatchObject({ code: UNAVAILABLE });
+    expect((failure as ServiceError).details).toMatchSnapshot();
+  });
+
+  test('a function of the caller that throws fails its call, and no other', async () => {
+    await serve('a');
+    const pick: ResolverOptions['pick'] = (metadata) => {
+      if (metadata.get('key').length > 0) throw new Error('no such tenant');
+      return {};
+    };
+    const caller = await call(1, { pick });
+    const details = expect.stringContaining('no such tenant');
+    await expect(caller.who({ key: 'x' })).rejects.toMatchObject({ code: UNAVAILABLE, details });
+    expect(await caller.who()).toBe('a');
+  });
+
+  test('a function that is to judge and throws neither holds up its call nor leaves it under way', async () => {
+    await serve('a');
+    const thrown = collectUncaught();
+    const bad = new Error('bad judge');
+    const isFailure = () => {
+      throw bad;
+    };
+    const caller = await call(1, { isFailure });
+    expect(await caller.spread(5)).toEqual({ a: 5 });
+    await until(() => view().instances[0]!.active === 0, 'all are over');
+    expect(new Set(thrown)).toEqual(new Set([bad]));
+  });
+
+  test('who is given the view sees each call', async () => {
+    await serve('a');
+    const results: string[] = [];
+    const onView: ResolverOptions['onView'] = (made) =>
+      made.watchCalls(({ id, result, attempt }) => results.push(`${id} ${result} ${attempt}`));
+    const caller = await call(1, { onView });
+    await until(() => results.length === 6, 'all have ended');
+    expect(new Set(results)).toEqual(new Set(['a ok 1']));
+    installResolver(client, {
+      grpc,
+      scheme: 'odd',
+      onView: () => {
+        throw new Error('not now');
+      },
+    });
+    const odd = createCaller(grpc, 'odd:///web');
+    callers.push(odd);
+    const details = expect.stringContaining('not now');
+    await expect(odd.who()).rejects.toMatchObject({ code: UNAVAILABLE, details });
+    expect(await caller.who()).toBe('a');
+  });
+
+  test('calls under way are counted, and refused when there are too many', async () => {
+    const server = await serve('a');
+    const caller = await call(1, { balancing: { limits: { requestsMax: 2 } } });
+    server.hold();
+    const held = [caller.who(), caller.who()];
+    await until(() => server.held === 2, 'both are under way');
+    expect(view().instances[0]!.active).toBe(2);
+    const failure = await caller.who({ waitForReady: true }).catch((error: unknown) => error);
+    expect(failure).toMatchObject({ code: UNAVAILABLE });
+    expect((failure as ServiceError).details).toMatchSnapshot();
+    server.letGo();
+    expect(await Promise.all(held)).toEqual(['a', 'a']);
+    expect(view().instances[0]!.active).toBe(0);
+  });
+
+  test('a server that is back at its port is called at once, however long it was not there', async () => {
+    const server = await serve('a');
+    await serve('b');
+    const caller = await call(2);
+    server.cut();
+    await until(async () => Object.keys(await caller.spread(6)).length === 1, 'it is gone');
+    await serve('a', { port: server.port });
+    await until(async () => Object.keys(await caller.spread(6)).length === 2, 'it is called again');
+  });
+});

@@ -1,0 +1,192 @@
+/** Callers that use a part of a service: to whom channels of both generations of grpc-js keep connections, and who stands in. */
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import type { ServiceError } from '@grpc/grpc-js';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import type { Client, Discovery, Registration } from '../../../../src/client/index.js';
+import { installResolver, type ResolverOptions } from '../../../../src/integrations/grpc/index.js';
+import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+import { until } from '../../../support/drill.js';
+import { errorWith } from '../../../support/errors.js';
+import { createCaller, GENERATIONS, startServer } from '../../../support/integrations/grpc/support.js';
+
+/** A server behind a port that counts its connections, and can refuse them. */
+async function startCounted(name: string) {
+  const server = await startServer(name, { health: 'SERVING' });
+  const open = new Set<Socket>();
+  const door = createServer((socket) => {
+    const behind = connect(server.port, '127.0.0.1');
+    open.add(socket);
+    socket.on('close', () => {
+      open.delete(socket);
+      behind.destroy();
+    });
+    behind.on('close', () => socket.destroy());
+    for (const each of [socket, behind]) each.on('error', () => {});
+    socket.pipe(behind).pipe(socket);
+  });
+  const listen = (port = 0) =>
+    new Promise<void>((resolve) => door.listen(port, '127.0.0.1', () => resolve()));
+  await listen();
+  const { port } = door.address() as AddressInfo;
+  const close = () => {
+    door.close();
+    for (const socket of open) socket.destroy();
+  };
+  return {
+    ...{ name, port, close, server, open: () => listen(port) },
+    connections: () => open.size,
+    [Symbol.asyncDispose]: async () => {
+      close();
+      await server[Symbol.asyncDispose]();
+    },
+  };
+}
+
+/** For the call that is on its way when its server dies. */
+const retryPolicy = {
+  ...{ maxAttempts: 3, initialBackoff: '0.001s', maxBackoff: '0.001s', backoffMultiplier: 1 },
+  retryableStatusCodes: ['UNAVAILABLE'],
+};
+
+type Counted = Awaited<ReturnType<typeof startCounted>>;
+
+describe.each(GENERATIONS)('with %s', (_name, grpc) => {
+  let cluster: TestCluster;
+  let servers: Counted[];
+  const registrations = new Map<string, Registration>();
+  const open: Disposable[] = [];
+
+  beforeEach(async () => {
+    cluster = await startTestCluster({ members: 1 });
+    const client = cluster.connect();
+    servers = await Promise.all(['a', 'b', 'c', 'd', 'e', 'f'].map(startCounted));
+    for (const { name, port } of servers) {
+      const target = { address: '127.0.0.1', port };
+      registrations.set(name, await client.register('web', target, { id: name }));
+    }
+  });
+
+  afterEach(async () => {
+    for (const each of open.splice(0)) each[Symbol.dispose]();
+    await cluster.close();
+    for (const server of servers) await server[Symbol.asyncDispose]();
+  });
+
+  async function call(subset: number, scheme: string, options: ResolverOptions = {}) {
+    const client: Client = cluster.connect();
+    let view: Discovery | undefined;
+    const onView = (made: Discovery) => {
+      view = made;
+    };
+    const balancing = { subset };
+    installResolver(client, {
+      grpc,
+      scheme,
+      balancer: 'round-robin',
+      balancing,
+      onView,
+      ...options,
+    });
+    const caller = createCaller(grpc, `${scheme}:///web`, {
+      'grpc.service_config': JSON.stringify({ methodConfig: [{ name: [{}], retryPolicy }] }),
+      'grpc.initial_reconnect_backoff_ms': 100,
+      'grpc.max_reconnect_backoff_ms': 100,
+      // Of its own, as from another process.
+      'grpc.use_local_subchannel_pool': 1,
+    });
+    open.push(caller);
+    await caller.who();
+    const own = () => (view!.subset ?? view!.instances).map(({ id }) => id).sort();
+    const answering = async () => Object.keys(await caller.spread(8)).sort();
+    const isSettled = async () => `${await answering()}` === `${own()}`;
+    await until(isSettled, 'all of the subset answer');
+    return { own, answering, caller, isSettled };
+  }
+
+  const connections = () => servers.reduce((sum, server) => sum + server.connections(), 0);
+  const serverOf = (id: string) => servers.find(({ name }) => name === id)!;
+
+  test('three callers have two connections each, and go on when one of theirs dies', async () => {
+    const callers = [await call(2, 'one'), await call(2, 'two'), await call(2, 'three')];
+    for (const { own } of callers) expect(own()).toHaveLength(2);
+    for (const { name, connections } of servers) {
+      expect(connections()).toBe(callers.filter(({ own }) => own().includes(name)).length);
+    }
+    const [first] = callers;
+    const [dead, other] = first!.own();
+    serverOf(dead!).close();
+    await registrations.get(dead!)!.close();
+    for (const { caller } of callers) for (let i = 0; i < 20; i++) await caller.who();
+    await until(first!.isSettled, 'another has its place');
+    expect(first!.own()).toHaveLength(2);
+    expect(first!.own()).toContain(other);
+    await until(() => connections() === 6, 'nobody has more connections than before');
+  });
+
+  test('who is on the roll and cannot be reached has no place until he can', async () => {
+    const { own, caller, isSettled } = await call(1, 'one');
+    const [dead] = own();
+    serverOf(dead!).close();
+    await until(async () => own()[0] !== dead && (await isSettled()), 'another has its place');
+    for (let i = 0; i < 20; i++) await caller.who();
+    await serverOf(dead!).open();
+    await until(async () => own()[0] === dead && (await isSettled()), 'it has its place again');
+    await until(() => connections() === 1, 'the other connection is closed');
+  });
+
+  test('who says that he does not serve has no place until he does', async () => {
+    const { own, isSettled } = await call(1, 'one', { health: true });
+    const [first] = own();
+    serverOf(first!).server.setHealth('NOT_SERVING');
+    await until(async () => own()[0] !== first && (await isSettled()), 'another has its place');
+    serverOf(first!).server.setHealth('SERVING');
+    await until(async () => own()[0] === first && (await isSettled()), 'it has its place again');
+    // One for calls, and one that asks for health.
+    await until(() => connections() === 2, 'nobody else is connected to');
+  });
+
+  test('calls beyond the limit are refused, not sent uncounted', async () => {
+    const { own, caller } = await call(1, 'one', {
+      balancing: { subset: 1, limits: { requestsMax: 2 } },
+    });
+    const { server } = serverOf(own()[0]!);
+    server.hold();
+    const held = [caller.who(), caller.who()];
+    await until(() => server.held === 2, 'both are under way');
+    const failure = await caller.who().catch((error: unknown) => error);
+    expect(failure).toMatchObject({ code: 14 });
+    expect((failure as ServiceError).details).toMatchSnapshot();
+    server.letGo();
+    await Promise.all(held);
+  });
+
+  test('the service may ask for subsets while it is called, and no longer', async () => {
+    const { answering, caller } = await call(6, 'one', { balancing: {} });
+    expect(connections()).toBe(6);
+    const set = (fields: Readonly<Record<string, string>>) =>
+      cluster.connect().admin.setService('web', { fields });
+    await set({ subset: '2' });
+    await until(async () => (await answering()).length === 2 && connections() === 2, 'two serve');
+    const [dead] = await answering();
+    serverOf(dead!).close();
+    const others = async () => {
+      const names = await answering();
+      return names.length === 2 && !names.includes(dead!);
+    };
+    await until(others, 'another has its place');
+    await set({});
+    await until(async () => (await answering()).length === 5, 'all others serve');
+    await serverOf(dead!).open();
+    await until(async () => (await answering()).length === 6, 'all serve');
+    expect(await caller.who()).toBeDefined();
+  });
+
+  test('calls that are picked for by what they say need all instances', async () => {
+    const pick = () => ({ tags: {} });
+    const client = cluster.connect();
+    const both = { grpc, balancing: { subset: 2 }, pick };
+    expect(() => installResolver(client, both)).toThrow(
+      errorWith('INVALID_ARGUMENT', 'subset', 'pick'),
+    );
+  });
+});

@@ -1,0 +1,225 @@
+/** `http.request` and `https.request` with an Agent that picks, over real servers and a real cluster. */
+import { once } from 'node:events';
+import { get, type IncomingMessage, type RequestOptions, request } from 'node:http';
+import { get as getSecurely } from 'node:https';
+import { text } from 'node:stream/consumers';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import type { AgentOptions, RollAgent } from '../../../../src/integrations/http/agent/index.js';
+import { createAgent } from '../../../../src/integrations/http/agent/index.js';
+import { until } from '../../../support/drill.js';
+import { collectUncaught } from '../../../support/uncaught.js';
+import { listenTo, World } from '../../../support/integrations/http/support.js';
+
+let world: World;
+const agents: RollAgent[] = [];
+
+beforeEach(async () => {
+  world = await World.start();
+});
+
+afterEach(async () => {
+  for (const agent of agents.splice(0)) agent.destroy();
+  await world[Symbol.asyncDispose]();
+});
+
+function agentOf(options: AgentOptions = {}): RollAgent {
+  const agent = createAgent(world.discovery, options);
+  agents.push(agent);
+  return agent;
+}
+
+async function ask(agent: RollAgent, options: RequestOptions = {}): Promise<string> {
+  const [response] = await once(get('http://web/', { agent, ...options }), 'response');
+  return text(response as IncomingMessage);
+}
+
+async function spread(agent: RollAgent, times: number): Promise<Record<string, number>> {
+  const counts: Record<string, number> = {};
+  for (let i = 0; i < times; i++) {
+    const name = await ask(agent);
+    counts[name] = (counts[name] ?? 0) + 1;
+  }
+  return counts;
+}
+
+describe('picking', () => {
+  test('each request is picked for by itself, over sockets that are kept', async () => {
+    const servers = await Promise.all(['a', 'b', 'c'].map((name) => world.serve(name)));
+    expect(await spread(agentOf(), 30)).toEqual({ a: 10, b: 10, c: 10 });
+    expect(servers.map(({ server }) => server.accepted)).toEqual([1, 1, 1]);
+  });
+
+  test('one agent serves http and https; the roll says whether it is TLS', async () => {
+    await world.serve('a');
+    const [response] = await once(getSecurely('https://web/', { agent: agentOf() }), 'response');
+    expect(await text(response as IncomingMessage)).toBe('a');
+  });
+
+  test('the base path of an instance comes first, and its own host is named', async () => {
+    const answer = (asked: { url?: string; headers: { host?: string } }, response: never) =>
+      (response as { end(text: string): void }).end(`${asked.headers.host} ${asked.url}`);
+    const { server } = await world.serve('a', { basePath: 'v2', answer: answer as never });
+    expect(await ask(agentOf(), { path: '/x' })).toBe(`127.0.0.1:${server.port} /v2/x`);
+    expect(await ask(agentOf(), { headers: { host: 'other' } })).toBe('other /v2/');
+  });
+
+  test('what to pick by comes from the request', async () => {
+    await world.serve('a');
+    await world.serve('b');
+    const agent = agentOf({ pick: ({ path }) => ({ exclude: [path.slice(1)] }) });
+    for (let i = 0; i < 4; i++) expect(await ask(agent, { path: '/b' })).toBe('a');
+  });
+
+  test('a request waits until the roll is known, and fails when nobody is there', async () => {
+    const early = world.client.discover('web');
+    const agent = createAgent(early);
+    agents.push(agent);
+    await expect(ask(agent)).rejects.toMatchObject({ code: 'NO_INSTANCE' });
+  });
+});
+
+describe('reporting', () => {
+  test('answers and failures are told apart', async () => {
+    let status = 200;
+    const answer = (_: unknown, response: never) => {
+      const to = response as { statusCode: number; end(text: string): void };
+      to.statusCode = status;
+      to.end('x');
+    };
+    await world.serve('a', { answer: answer as never });
+    const { reports } = listenTo(world.discovery);
+    const agent = agentOf();
+    await ask(agent);
+    status = 503;
+    await ask(agent);
+    await until(() => reports.length === 2, 'both are reported');
+    expect(reports.map(({ result }) => result)).toEqual(['ok', 'error']);
+    expect(reports[0]!.latencyMs).toBeGreaterThan(0);
+  });
+
+  test('a function that is to judge and throws leaves no request under way', async () => {
+    await world.serve('a');
+    const { reports, underWay } = listenTo(world.discovery);
+    const thrown = collectUncaught();
+    const bad = new Error('bad judge');
+    const isFailure = () => {
+      throw bad;
+    };
+    expect(await ask(agentOf({ isFailure }))).toBe('a');
+    await until(() => underWay() === 0, 'it is over');
+    expect([reports.map(({ result }) => result), thrown]).toEqual([['cancelled'], [bad]]);
+  });
+
+  test('a refused connection is an error of the instance, and reaches the caller', async () => {
+    await world.registerDead('dead');
+    const { reports } = listenTo(world.discovery);
+    await expect(ask(agentOf())).rejects.toMatchObject({ code: 'ECONNREFUSED' });
+    expect(reports.map(({ result }) => result)).toEqual(['error']);
+  });
+
+  test('a request that is aborted is an error when its time was up, and else says nothing', async () => {
+    await world.serve('a', { answer: () => {} });
+    const { reports } = listenTo(world.discovery);
+    const late = ask(agentOf(), { signal: AbortSignal.timeout(50) });
+    await expect(late).rejects.toMatchObject({ code: 'ABORT_ERR' });
+    const aborter = new AbortController();
+    const left = ask(agentOf(), { signal: aborter.signal });
+    aborter.abort();
+    await expect(left).rejects.toMatchObject({ code: 'ABORT_ERR' });
+    await until(() => reports.length === 2, 'both are reported');
+    expect(reports.map(({ result }) => result)).toEqual(['error', 'cancelled']);
+  });
+
+  test('a request that its caller destroys says nothing, unless it had taken too long', async () => {
+    await world.serve('a', { answer: () => {} });
+    const { reports } = listenTo(world.discovery);
+    const left = get('http://web/', { agent: agentOf() });
+    left.once('socket', () => left.destroy());
+    await once(left, 'error');
+    const late = get('http://web/', { agent: agentOf(), timeout: 50 });
+    late.once('timeout', () => late.destroy());
+    await once(late, 'error');
+    expect(reports.map(({ result }) => result)).toEqual(['cancelled', 'error']);
+  });
+
+  test('a body that breaks off is an error, one that its reader leaves is not', async () => {
+    const answer = (asked: never, response: never) => {
+      (response as { write(text: string): void }).write('first');
+      const { url, socket } = asked as { url: string; socket: { destroy(): void } };
+      if (url === '/breaks') setTimeout(() => socket.destroy(), 20);
+    };
+    await world.serve('a', { answer: answer as never });
+    const { reports } = listenTo(world.discovery);
+    const agent = agentOf();
+    await expect(ask(agent, { path: '/breaks' })).rejects.toThrow('aborted');
+    const [response] = await once(get('http://web/', { agent }), 'response');
+    (response as IncomingMessage).destroy();
+    await until(() => reports.length === 2, 'both are reported');
+    expect(reports.map(({ result }) => result)).toEqual(['error', 'cancelled']);
+  });
+
+  test('an answer that nobody takes is read past, and its socket used again', async () => {
+    const { server } = await world.serve('a');
+    const { reports } = listenTo(world.discovery);
+    const agent = agentOf();
+    for (let i = 1; i <= 3; i++) {
+      request('http://web/', { agent }).end();
+      await until(() => reports.length === i, 'it is reported');
+    }
+    expect(server.accepted).toBe(1);
+  });
+});
+
+describe('sockets', () => {
+  test('idle ones of an instance that drains, leaves or changes its role are closed', async () => {
+    const a = await world.serve('a', { tags: { role: 'primary' } });
+    const b = await world.serve('b');
+    const c = await world.serve('c');
+    const agent = agentOf();
+    await spread(agent, 6);
+    expect([a, b, c].map(({ server }) => server.sockets)).toEqual([1, 1, 1]);
+    await a.registration.set({ tags: { role: 'replica' } });
+    await b.registration.setState('DRAINING');
+    await c.registration.close();
+    await until(() => [a, b, c].every(({ server }) => server.sockets === 0), 'all are closed');
+    expect(await spread(agent, 4)).toEqual({ a: 4 });
+  });
+
+  test('one in use is closed when its request has ended', async () => {
+    let finish: (() => void) | undefined;
+    const answer = (_: unknown, response: never) => {
+      finish = () => (response as { end(text: string): void }).end('done');
+    };
+    const { server, registration } = await world.serve('a', { answer: answer as never });
+    const asked = ask(agentOf());
+    await until(() => finish !== undefined, 'it is under way');
+    await registration.setState('DRAINING');
+    await until(() => world.discovery.instances[0]?.state === 'DRAINING', 'it is seen');
+    expect(server.sockets).toBe(1);
+    finish!();
+    expect(await asked).toBe('done');
+    await until(() => server.sockets === 0, 'it is closed');
+  });
+
+  test('they go with the view', async () => {
+    const { server } = await world.serve('a');
+    await ask(agentOf());
+    await world.discovery.close();
+    await until(() => server.sockets === 0, 'they are closed');
+  });
+});
+
+test('an upgrade is passed through', async () => {
+  const { server } = await world.serve('a');
+  server.server.on('upgrade', (_request, socket) => {
+    socket.end(
+      'HTTP/1.1 101 Switching Protocols\r\nupgrade: echo\r\nconnection: upgrade\r\n\r\nhi',
+    );
+  });
+  const { reports } = listenTo(world.discovery);
+  const headers = { connection: 'upgrade', upgrade: 'echo' };
+  const [, socket] = await once(get('http://web/', { agent: agentOf(), headers }), 'upgrade');
+  socket.destroy();
+  await until(() => reports.length === 1, 'it is reported');
+  expect(reports).toMatchObject([{ result: 'ok' }]);
+});

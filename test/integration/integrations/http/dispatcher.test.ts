@@ -1,0 +1,400 @@
+/** undici's requests to a service by name, over real servers and a real cluster. */
+import { once } from 'node:events';
+import { Readable } from 'node:stream';
+import type { Dispatcher } from 'undici';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import type { Discovery } from '../../../../src/client/index.js';
+import {
+  createDispatcher,
+  type DispatcherOptions,
+  type RollDispatcher,
+} from '../../../../src/integrations/http/index.js';
+import { DISPATCHER_SERVICES_MAX } from '../../../../src/types/client-limits.js';
+import { until } from '../../../support/drill.js';
+import { errorWith } from '../../../support/errors.js';
+import { ask, listenTo, spread, startServer, World } from '../../../support/integrations/http/support.js';
+
+let world: World;
+let discovery: Discovery;
+const dispatchers: RollDispatcher[] = [];
+
+beforeEach(async () => {
+  world = await World.start();
+  discovery = world.discovery;
+});
+
+afterEach(async () => {
+  for (const dispatcher of dispatchers.splice(0)) await dispatcher.destroy();
+  await world[Symbol.asyncDispose]();
+});
+
+function dispatcherOf(options: DispatcherOptions = {}, source = discovery as never) {
+  const dispatcher = createDispatcher(source, options);
+  dispatchers.push(dispatcher);
+  return dispatcher;
+}
+
+describe('picking', () => {
+  test('each request is picked for by itself, and waits for the roll to be known', async () => {
+    for (const name of ['a', 'b', 'c']) await world.serve(name);
+    expect(await spread(dispatcherOf(), 30)).toEqual({ a: 10, b: 10, c: 10 });
+  });
+
+  test('a dispatcher of a client serves every service, and other hosts as ever', async () => {
+    const { server } = await world.serve('a');
+    const other = await startServer('other');
+    await world.client.register('api', { address: '127.0.0.1', port: other.port });
+    const dispatcher = dispatcherOf({}, world.client as never);
+    expect(await ask(dispatcher)).toBe('a');
+    expect(await ask(dispatcher, { origin: 'http://api.rollcall' })).toBe('other');
+    expect(await ask(dispatcher, { origin: `http://127.0.0.1:${server.port}` })).toBe('a');
+    expect(
+      world.client
+        .describe()
+        .discoveries.map(({ service }) => service)
+        .sort(),
+    ).toEqual(['api', 'web', 'web']);
+    await dispatcher.close();
+    expect(world.client.describe().discoveries).toHaveLength(1);
+    await other[Symbol.asyncDispose]();
+  });
+
+  test('a proxy that fetch would use is for other hosts, not for instances', async () => {
+    const { server } = await world.serve('a');
+    const [proxied, refused] = ['http://127.0.0.1:9', { code: 'ECONNREFUSED', port: 9 }];
+    for (const name of ['http_proxy', 'https_proxy']) vi.stubEnv(name, proxied);
+    vi.stubEnv('NODE_USE_ENV_PROXY', '1');
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const dispatcher = dispatcherOf();
+    expect(await ask(dispatcher)).toBe('a');
+    const other = ask(dispatcher, { origin: `http://127.0.0.1:${server.port}` });
+    await expect(other).rejects.toMatchObject(refused);
+  });
+
+  test('names beyond the bound close the view that was unused for longest, and no other', async () => {
+    await world.serve('a');
+    const dispatcher = dispatcherOf({}, world.client as never);
+    const views = () => world.client.describe().discoveries.length;
+    const missing = (i: number) => ask(dispatcher, { origin: `http://x${i}.rollcall` });
+    for (let i = 0; i < DISPATCHER_SERVICES_MAX + 100; i += 100) {
+      const failed = await Promise.allSettled(
+        Array.from({ length: 100 }, (_, k) => missing(i + k)),
+      );
+      expect(failed.filter(({ status }) => status !== 'rejected')).toEqual([]);
+      expect(await ask(dispatcher)).toBe('a');
+    }
+    // That of the test itself is one more.
+    await until(() => views() === DISPATCHER_SERVICES_MAX + 1, 'unused views are closed');
+    await expect(missing(0)).rejects.toMatchObject({ code: 'NO_INSTANCE' });
+  });
+
+  test('a dispatcher of one service refuses another', async () => {
+    const asked = ask(dispatcherOf(), { origin: 'http://api.rollcall' });
+    await expect(asked).rejects.toThrow(errorWith('UND_ERR_INVALID_ARG', 'web', 'api'));
+  });
+
+  test('a service without instances fails at once with NO_INSTANCE', async () => {
+    await expect(ask(dispatcherOf())).rejects.toMatchObject({ code: 'NO_INSTANCE' });
+  });
+
+  test('what to pick by comes from the request', async () => {
+    await world.serve('a');
+    await world.serve('b');
+    const pick = ({ path }: Dispatcher.DispatchOptions) => ({ exclude: [path.slice(1)] });
+    const dispatcher = dispatcherOf({ pick });
+    for (let i = 0; i < 4; i++) expect(await ask(dispatcher, { path: '/a' })).toBe('b');
+  });
+
+  test('the base path of an instance comes first, and its own host is named', async () => {
+    const answer = (request: { url?: string; headers: { host?: string } }, response: never) =>
+      (response as { end(text: string): void }).end(`${request.headers.host} ${request.url}`);
+    const { server } = await world.serve('a', { basePath: '/v2/', answer: answer as never });
+    expect(await ask(dispatcherOf(), { path: '/x?y=1' })).toBe(
+      `127.0.0.1:${server.port} /v2/x?y=1`,
+    );
+  });
+
+  test('an instance at an address that is none is passed over', async () => {
+    // No member takes such a registration; whoever writes the tree may leave one.
+    const odd = { name: 'web', id: 'odd', address: 'no host', port: 1 };
+    await world.client.create('/services/web/odd', JSON.stringify(odd), { parents: true });
+    await world.untilSeen('odd');
+    await world.serve('a');
+    expect(await spread(dispatcherOf(), 4)).toEqual({ a: 4 });
+  });
+});
+
+describe('trying again', () => {
+  test('a refused connection is tried elsewhere, whatever the method and body', async () => {
+    await world.registerDead('dead');
+    await world.serve('a');
+    const dispatcher = dispatcherOf();
+    for (let i = 0; i < 4; i++) {
+      const body = Readable.from(['some ', 'text']);
+      expect(await ask(dispatcher, { method: 'POST', body })).toBe('a');
+    }
+  });
+
+  test('is done on as many as refuse it: half of a service may have died at once', async () => {
+    for (let i = 0; i < 7; i++) await world.registerDead(`dead${i}`);
+    await world.serve('a');
+    const dispatcher = dispatcherOf();
+    for (let i = 0; i < 8; i++) expect(await ask(dispatcher, { method: 'POST' })).toBe('a');
+  });
+
+  test('who watches the calls of the view is told which attempt each was', async () => {
+    await world.registerDead('dead');
+    await world.serve('a');
+    const dispatcher = dispatcherOf();
+    const calls: string[] = [];
+    discovery.watchCalls(({ id, result, attempt }) => calls.push(`${attempt} ${id} ${result}`));
+    for (let i = 0; i < 20; i++) await ask(dispatcher);
+    const text = `${calls.join(', ')}, `;
+    expect(text).toMatch(/^((1 dead error, 2 a ok, )|(1 a ok, ))+$/);
+    expect(text).toContain('1 dead error');
+  });
+
+  test('a connection that breaks is tried elsewhere only for what may be done twice', async () => {
+    let asked = 0;
+    const breaks = (request: { socket: { destroy(): void } }) => {
+      asked++;
+      request.socket.destroy();
+    };
+    await world.serve('broken', { answer: breaks as never });
+    await world.serve('a');
+    const dispatcher = dispatcherOf();
+    for (const method of ['GET', 'PUT', 'DELETE', 'OPTIONS']) {
+      for (let i = 0; i < 2; i++) expect(await ask(dispatcher, { method })).toBe('a');
+    }
+    const before = asked;
+    const posts = [1, 2].map(() => ask(dispatcher, { method: 'POST', body: 'x' }));
+    const results = await Promise.allSettled(posts);
+    expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
+    expect(asked).toBe(before + 1);
+    const streamed = { method: 'PUT', body: Readable.from(['x']) };
+    const puts = await Promise.allSettled([
+      ask(dispatcher, streamed),
+      ask(dispatcher, { method: 'PUT' }),
+    ]);
+    expect(puts[1]!.status).toBe('fulfilled');
+  });
+
+  test('attempts are bounded, and the error is that of the last', async () => {
+    for (const name of 'abcdefghijkl') await world.registerDead(name);
+    const { reports } = listenTo(discovery);
+    await expect(ask(dispatcherOf())).rejects.toMatchObject({ code: 'ECONNREFUSED' });
+    expect(reports).toHaveLength(10);
+    expect(new Set(reports.map(({ id }) => id)).size).toBe(10);
+  });
+});
+
+describe('reporting', () => {
+  test('an answer is ok, a 5xx an error, unless the caller says otherwise', async () => {
+    let status = 200;
+    const answer = (_: unknown, response: never) => {
+      const to = response as { statusCode: number; end(text: string): void };
+      to.statusCode = status;
+      to.end('x');
+    };
+    await world.serve('a', { answer: answer as never });
+    const { reports } = listenTo(discovery);
+    const usual = dispatcherOf();
+    const strict = dispatcherOf({ isFailure: (code) => code === 404 });
+    for (status of [200, 404, 503]) {
+      await ask(usual);
+      await ask(strict);
+    }
+    const results = reports.map(({ result }) => result);
+    expect(results).toEqual(['ok', 'ok', 'ok', 'error', 'error', 'ok']);
+  });
+
+  test('a request is under way until its body has ended; the latency is that of its head', async () => {
+    let end = () => {};
+    const answer = (_: unknown, response: never) => {
+      const to = response as { write(text: string): void; end(): void };
+      to.write('first');
+      end = () => to.end();
+    };
+    await world.serve('a', { answer: answer as never });
+    const { reports, underWay } = listenTo(discovery);
+    const beganMs = performance.now();
+    const { body } = await dispatcherOf().request({
+      origin: 'http://web.rollcall',
+      path: '/',
+      method: 'GET',
+    });
+    const headMs = performance.now() - beganMs;
+    await new Promise((resolve) => setTimeout(resolve, 150));
+    expect(underWay()).toBe(1);
+    end();
+    await body.text();
+    expect(reports).toMatchObject([{ result: 'ok' }]);
+    expect(reports[0]!.latencyMs).toBeLessThanOrEqual(headMs);
+  });
+
+  test('a body that breaks off is an error, and is not tried again', async () => {
+    const answer = (request: never, response: never) => {
+      (response as { write(text: string): void }).write('first');
+      setTimeout(() => (request as { socket: { destroy(): void } }).socket.destroy(), 20);
+    };
+    await world.serve('a', { answer: answer as never });
+    await world.serve('b', { answer: answer as never });
+    const { reports } = listenTo(discovery);
+    await expect(ask(dispatcherOf())).rejects.toMatchObject({ code: 'UND_ERR_SOCKET' });
+    expect(reports.map(({ result }) => result)).toEqual(['error']);
+  });
+
+  test('an abort says nothing of the instance, before and after the head', async () => {
+    let isHeadSent = false;
+    let asks = 0;
+    const answer = (_: unknown, response: never) => {
+      asks++;
+      if (isHeadSent) (response as { write(text: string): void }).write('first');
+    };
+    await world.serve('a', { answer: answer as never });
+    const { reports } = listenTo(discovery);
+    const dispatcher = dispatcherOf();
+    for (isHeadSent of [false, true]) {
+      const aborter = new AbortController();
+      const asked = ask(dispatcher, { signal: aborter.signal });
+      const before = asks;
+      await until(() => asks > before, 'it is under way');
+      setTimeout(() => aborter.abort(), 20);
+      await expect(asked).rejects.toThrow(/abort/i);
+    }
+    expect(reports.map(({ result }) => result)).toEqual(['cancelled', 'cancelled']);
+  });
+
+  test('what its caller fails to read says nothing of the instance', async () => {
+    await world.serve('a');
+    const { reports } = listenTo(world.discovery);
+    const body = new Readable({ read: () => undefined });
+    const asked = ask(dispatcherOf(), { method: 'POST', body });
+    setTimeout(() => body.destroy(new Error('the file is gone')), 20);
+    await expect(asked).rejects.toThrow('the file is gone');
+    expect(reports.map(({ result }) => result)).toEqual(['cancelled']);
+  });
+
+  test('an abort while the roll is awaited ends the request at once', async () => {
+    const unknown = world.client.discover('nobody');
+    const waiting = createDispatcher(unknown);
+    dispatchers.push(waiting);
+    const aborter = new AbortController();
+    const asked = ask(waiting, {
+      origin: 'http://nobody.rollcall',
+      signal: aborter.signal,
+    });
+    aborter.abort();
+    await expect(asked).rejects.toThrow(/abort/i);
+    await expect(ask(dispatcherOf(), { signal: AbortSignal.abort() })).rejects.toThrow(/abort/i);
+  });
+});
+
+test('an abort while a connection is opened ends the request at once, and is reported once', async () => {
+  await world.serve('a');
+  const { reports } = listenTo(discovery);
+  let connect: (() => void) | undefined;
+  const pool = {
+    connect: (_: object, done: (error: Error, socket: null) => void) => {
+      connect = () => done(new Error('refused at last'), null);
+    },
+  };
+  const aborter = new AbortController();
+  const asked = ask(dispatcherOf({ pool }), { signal: aborter.signal });
+  await until(() => connect !== undefined, 'it connects');
+  aborter.abort();
+  await expect(asked).rejects.toThrow(/abort/i);
+  connect!();
+  expect(reports.map(({ result }) => result)).toEqual(['cancelled']);
+});
+
+describe('pools', () => {
+  test('connections are kept between requests', async () => {
+    const { server } = await world.serve('a');
+    await spread(dispatcherOf({ pool: { connections: 1 } }), 10);
+    expect(server.accepted).toBe(1);
+  });
+
+  test('those of an instance that drains are closed, and no new request goes there', async () => {
+    const { server, registration } = await world.serve('a');
+    await world.serve('b');
+    const dispatcher = dispatcherOf();
+    await spread(dispatcher, 4);
+    expect(server.sockets).toBeGreaterThan(0);
+    await registration.setState('DRAINING');
+    await until(() => server.sockets === 0, 'its socket was closed');
+    expect(await spread(dispatcher, 4)).toEqual({ b: 4 });
+  });
+
+  test('those of an instance that left or changed its role are closed', async () => {
+    const a = await world.serve('a', { tags: { role: 'primary' } });
+    const b = await world.serve('b');
+    await spread(dispatcherOf(), 4);
+    await a.registration.set({ tags: { role: 'replica' } });
+    await until(() => a.server.sockets === 0, 'the socket to a was closed');
+    await b.registration.close();
+    await until(() => b.server.sockets === 0, 'the socket to b was closed');
+  });
+
+  test('a request under way on an instance that leaves is finished', async () => {
+    let finish = () => {};
+    const answer = (_: unknown, response: never) => {
+      const to = response as { write(text: string): void; end(text: string): void };
+      to.write('one ');
+      finish = () => to.end('two');
+    };
+    const { server, registration } = await world.serve('a', { answer: answer as never });
+    const dispatcher = dispatcherOf();
+    const request = { origin: 'http://web.rollcall', path: '/', method: 'GET' as const };
+    const { body } = await dispatcher.request(request);
+    await registration.close();
+    await until(() => discovery.instances.length === 0, 'it has left');
+    expect(server.sockets).toBe(1);
+    finish();
+    expect(await body.text()).toBe('one two');
+    await until(() => server.sockets === 0, 'its socket was closed');
+  });
+
+  test('closing waits for what is under way, and refuses what comes then', async () => {
+    let finish: (() => void) | undefined;
+    const answer = (_: unknown, response: never) => {
+      finish = () => (response as { end(text: string): void }).end('done');
+    };
+    await world.serve('a', { answer: answer as never });
+    const dispatcher = dispatcherOf();
+    const asked = ask(dispatcher);
+    await until(() => finish !== undefined, 'it was asked');
+    const closed = dispatcher.close();
+    await expect(ask(dispatcher)).rejects.toMatchObject({ code: 'UND_ERR_CLOSED' });
+    setTimeout(() => finish?.(), 50);
+    expect(await asked).toBe('done');
+    await closed;
+  });
+
+  test('when the view is closed its sockets go as well', async () => {
+    const { server } = await world.serve('a');
+    const dispatcher = dispatcherOf();
+    await ask(dispatcher);
+    await discovery.close();
+    await until(() => server.sockets === 0, 'its socket was closed');
+    await expect(ask(dispatcher)).rejects.toMatchObject({ code: 'UND_ERR_CLOSED' });
+  });
+});
+
+test('an upgrade is passed through', async () => {
+  const { server } = await world.serve('a');
+  server.server.on('upgrade', (_request, socket) => {
+    socket.write(
+      'HTTP/1.1 101 Switching Protocols\r\nupgrade: echo\r\nconnection: upgrade\r\n\r\n',
+    );
+    socket.pipe(socket);
+  });
+  const { reports } = listenTo(discovery);
+  const options = { origin: 'http://web.rollcall', path: '/', protocol: 'echo' };
+  const { socket } = await dispatcherOf().upgrade(options as never);
+  socket.write('hello');
+  const [chunk] = (await once(socket, 'data')) as [Buffer];
+  expect(chunk.toString()).toBe('hello');
+  expect(reports).toMatchObject([{ result: 'ok' }]);
+  socket.destroy();
+});

@@ -1,0 +1,111 @@
+/** `fetch` on a service: the global one, with its own Request, Response and bodies. */
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { createFetch } from '../../../../src/integrations/http/index.js';
+import { until } from '../../../support/drill.js';
+import { listenTo, World } from '../../../support/integrations/http/support.js';
+
+let world: World;
+
+beforeEach(async () => {
+  world = await World.start();
+});
+
+afterEach(() => world[Symbol.asyncDispose]());
+
+/** Says what it was asked. */
+function echo(request: AsyncIterable<Buffer> & { method?: string; url?: string }, response: never) {
+  const to = response as { setHeader(name: string, value: string): void; end(text: string): void };
+  void (async () => {
+    const chunks: Buffer[] = [];
+    for await (const chunk of request) chunks.push(chunk);
+    to.setHeader('x-name', 'echo');
+    to.end(`${request.method} ${request.url} ${Buffer.concat(chunks)}`);
+  })();
+}
+
+test('a path alone is one of the service, and the answer is a Response as ever', async () => {
+  await world.serve('a', { answer: echo as never });
+  const answer = await createFetch(world.discovery)('/orders?id=1');
+  expect(answer).toBeInstanceOf(Response);
+  expect(answer.url).toBe('http://web.rollcall/orders?id=1');
+  expect(answer.headers.get('x-name')).toBe('echo');
+  expect(await answer.text()).toBe('GET /orders?id=1 ');
+});
+
+test('a URL, a Request and every kind of body are taken', async () => {
+  await world.serve('a', { answer: echo as never });
+  const ask = createFetch(world.discovery);
+  const said = async (...args: Parameters<typeof fetch>) => (await ask(...args)).text();
+  expect(await said(new URL('http://web.rollcall/u'))).toBe('GET /u ');
+  const request = new Request('http://web.rollcall/r', { method: 'PUT', body: 'text' });
+  expect(await said(request)).toBe('PUT /r text');
+  const form = new FormData();
+  form.set('field', 'value');
+  expect(await said('/f', { method: 'POST', body: form })).toContain('name="field"');
+  const stream = new Blob(['streamed']).stream();
+  const streamed = { method: 'POST', body: stream, duplex: 'half' } as const;
+  expect(await said('/s', streamed as never)).toBe('POST /s streamed');
+});
+
+test('a redirect within the service is followed, to any instance', async () => {
+  const answer = (request: { url?: string }, response: never) => {
+    const to = response as {
+      writeHead(status: number, headers: object): { end(text?: string): void };
+    };
+    if (request.url === '/from') to.writeHead(302, { location: '/to' }).end();
+    else to.writeHead(200, {}).end(request.url);
+  };
+  await world.serve('a', { answer: answer as never });
+  await world.serve('b', { answer: answer as never });
+  expect(await (await createFetch(world.discovery)('/from')).text()).toBe('/to');
+});
+
+test('an instance that refuses connections is passed over, with a body as well', async () => {
+  await world.registerDead('dead');
+  await world.serve('a', { answer: echo as never });
+  const ask = createFetch(world.discovery);
+  for (let i = 0; i < 4; i++) {
+    expect(await (await ask('/', { method: 'POST', body: 'text' })).text()).toBe('POST / text');
+  }
+});
+
+test('an aborted fetch says nothing of the instance', async () => {
+  let asked = 0;
+  await world.serve('a', { answer: () => void asked++ });
+  const { reports } = listenTo(world.discovery);
+  const aborter = new AbortController();
+  const answer = createFetch(world.discovery)('/', { signal: aborter.signal });
+  await until(() => asked > 0, 'it is under way');
+  aborter.abort();
+  await expect(answer).rejects.toMatchObject({ name: 'AbortError' });
+  await until(() => reports.length > 0, 'it was reported');
+  expect(reports.map(({ result }) => result)).toEqual(['cancelled']);
+});
+
+test('a body that is given up ends the request', async () => {
+  let isGivenUp = false;
+  const answer = (_: unknown, response: never) => {
+    const to = response as { write(text: string): boolean; on(e: string, f: () => void): void };
+    const timer = setInterval(() => to.write('x'.repeat(10_000)), 1);
+    to.on('close', () => {
+      clearInterval(timer);
+      isGivenUp = true;
+    });
+  };
+  await world.serve('a', { answer: answer as never });
+  const { reports } = listenTo(world.discovery);
+  const { body } = await createFetch(world.discovery)('/');
+  const reader = body!.getReader();
+  await reader.read();
+  await reader.cancel();
+  await until(() => reports.length === 1, 'it is reported');
+  await until(() => isGivenUp, 'its server has noticed');
+  expect(reports[0]!.result).toBe('cancelled');
+});
+
+test('a fetch of a client knows its services by name', async () => {
+  await world.serve('a');
+  const ask = createFetch(world.client);
+  expect(await (await ask('http://web.rollcall/')).text()).toBe('a');
+  await expect(ask('/')).rejects.toThrow('Failed to parse URL');
+});

@@ -1,0 +1,76 @@
+/** undici's requests to servers that hang or break: whose fault it is, and what is sent again. */
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import type { Client, Discovery } from '../../../../src/client/index.js';
+import {
+  createDispatcher,
+  type DispatcherOptions,
+  type RollDispatcher,
+} from '../../../../src/integrations/http/index.js';
+import { ask, listenTo, spread, World } from '../../../support/integrations/http/support.js';
+
+let world: World;
+let discovery: Discovery;
+const dispatchers: RollDispatcher[] = [];
+
+beforeEach(async () => {
+  world = await World.start();
+  discovery = world.discovery;
+});
+
+afterEach(async () => {
+  for (const dispatcher of dispatchers.splice(0)) await dispatcher.destroy();
+  await world[Symbol.asyncDispose]();
+});
+
+function dispatcherOf(options: DispatcherOptions = {}, source: Client | Discovery = discovery) {
+  const dispatcher = createDispatcher(source, options);
+  dispatchers.push(dispatcher);
+  return dispatcher;
+}
+
+test('a request that takes too long is not tried again', async () => {
+  await world.serve('slow', { answer: () => {} });
+  await world.serve('slower', { answer: () => {} });
+  const { reports } = listenTo(discovery);
+  const asked = ask(dispatcherOf(), { headersTimeout: 50 });
+  await expect(asked).rejects.toMatchObject({ code: 'UND_ERR_HEADERS_TIMEOUT' });
+  expect(reports.map(({ result }) => result)).toEqual(['error']);
+});
+
+test('an instance that takes too long for an attempt is left for another', async () => {
+  await world.serve('slow', { answer: () => {} });
+  const { server } = await world.serve('a');
+  const dispatcher = dispatcherOf({ attemptTimeoutMs: 500 });
+  expect(await spread(dispatcher, 2)).toEqual({ a: 2 });
+  const { reports } = listenTo(discovery);
+  const posts = [1, 2].map(() => ask(dispatcher, { method: 'POST' }));
+  const results = await Promise.allSettled(posts);
+  expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
+  expect(reports.map(({ result }) => result).sort()).toEqual(['error', 'ok']);
+  expect(server.accepted).toBeGreaterThan(0);
+});
+
+test('a caller whose time is up blames the instance, which is left after five of them', async () => {
+  await world.serve('hangs', { answer: () => {} });
+  await world.serve('a');
+  const view = await world.client.discover('web', { balancer: 'round-robin' }).ready({ min: 2 });
+  let exclude = ['a'];
+  const dispatcher = dispatcherOf({ pick: () => ({ exclude }) }, view);
+  for (let i = 0; i < 5; i++) {
+    const asked = ask(dispatcher, { signal: AbortSignal.timeout(20) });
+    await expect(asked).rejects.toMatchObject({ name: 'TimeoutError' });
+  }
+  exclude = [];
+  expect(await spread(dispatcher, 10)).toEqual({ a: 10 });
+});
+
+test('what is sent again is taken from the budget of the view', async () => {
+  for (const name of ['a', 'b', 'c'])
+    await world.serve(name, { answer: ({ socket }) => socket.destroy() });
+  const balancing = { retry: { budgetPercent: 0, retriesMin: 1 } };
+  const view = await world.client.discover('web', { balancing }).ready({ min: 3 });
+  const attempts: number[] = [];
+  view.watchCalls(({ result, attempt }) => result === 'error' && attempts.push(attempt));
+  await expect(ask(dispatcherOf({}, view))).rejects.toThrow('other side closed');
+  expect(attempts).toEqual([1, 2]);
+});

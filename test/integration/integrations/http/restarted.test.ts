@@ -1,0 +1,73 @@
+/** Servers that drain, leave and are followed by others, under requests that may not be sent twice. */
+import { once } from 'node:events';
+import { type IncomingMessage, request } from 'node:http';
+import { text } from 'node:stream/consumers';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import {
+  createAgent,
+  createDispatcher,
+  createFetch,
+} from '../../../../src/integrations/http/index.js';
+import { type Answer, World } from '../../../support/integrations/http/support.js';
+
+let world: World;
+
+beforeEach(async () => {
+  world = await World.start();
+});
+
+afterEach(() => world[Symbol.asyncDispose]());
+
+/** Takes a moment, and cannot tell whether it has seen a request before. */
+const answer: Answer = (asked, response) => {
+  void text(asked).then((said) => setTimeout(() => response.end(said), Math.random() * 5));
+};
+
+/** Five instances in a row, one at a time replaced by the next, while `ask` is called all the time. */
+async function restartUnder(ask: () => Promise<string>): Promise<readonly string[]> {
+  const problems: string[] = [];
+  let running = await world.serve('i0', { answer });
+  let isOver = false;
+  const worker = async () => {
+    while (!isOver) {
+      const said = await ask().catch((error: unknown) => String(error));
+      if (said !== 'said') problems.push(said);
+    }
+  };
+  const workers = Array.from({ length: 10 }, worker);
+  for (let i = 1; i < 5; i++) {
+    const next = await world.serve(`i${i}`, { answer });
+    await running.registration.drain();
+    await new Promise((resolve) => running.server.server.close(resolve));
+    running = next;
+  }
+  isOver = true;
+  await Promise.all(workers);
+  return problems;
+}
+
+test('no POST through a dispatcher fails', async () => {
+  const dispatcher = createDispatcher(world.discovery);
+  const asked = { origin: 'http://web.rollcall', path: '/', method: 'POST', body: 'said' } as const;
+  const problems = await restartUnder(async () => (await dispatcher.request(asked)).body.text());
+  expect(problems).toEqual([]);
+  await dispatcher.close();
+});
+
+test('no POST by fetch fails', async () => {
+  const ask = createFetch(world.discovery);
+  const init = { method: 'POST', body: 'said' };
+  expect(await restartUnder(async () => (await ask('/', init)).text())).toEqual([]);
+});
+
+test('no POST of node:http fails', async () => {
+  const agent = createAgent(world.discovery);
+  const problems = await restartUnder(async () => {
+    const asked = request('http://web/', { agent, method: 'POST' });
+    asked.end('said');
+    const [response] = await once(asked, 'response');
+    return text(response as IncomingMessage);
+  });
+  expect(problems).toEqual([]);
+  agent.destroy();
+});

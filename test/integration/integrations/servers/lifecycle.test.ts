@@ -1,0 +1,250 @@
+/** From start to stop whatever goes wrong: the cluster, the place, the signals, and what is no server. */
+import { createServer } from 'node:http';
+import { createServer as createHttp2 } from 'node:http2';
+import { type AddressInfo, createServer as createTcp } from 'node:net';
+import { networkInterfaces, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
+import type { Client } from '../../../../src/client/index.js';
+import { type App, serve } from '../../../../src/integrations/servers/index.js';
+import { startTestCluster } from '../../../../src/testing/index.js';
+import type { StatedFields } from '../../../../src/types/instance.js';
+import { until } from '../../../support/drill.js';
+import { errorWith } from '../../../support/errors.js';
+import { CALM, useStage } from '../../../support/integrations/servers/setup.js';
+
+const stage = useStage();
+const hello = () => createServer((_, response) => response.end('hello'));
+const text = async (url: string) => (await fetch(url)).text();
+const hasInstances = async (client: Client, service: string) =>
+  (await client.instances(service)).instances.length > 0;
+
+test('all that a server says of itself reaches the roll', async () => {
+  const place = { address: 'localhost', ports: { metrics: 9100 }, protocol: 'https' };
+  const rest = { basePath: '/api', weight: 7, zone: 'a', tags: { v: '2' } };
+  const said: StatedFields = { ...place, ...rest, state: 'DRAINING' };
+  await stage.serve('said', hello(), said);
+  expect(await stage.find('said')).toMatchObject(said);
+});
+
+describe('a cluster out of reach', () => {
+  async function unreachable() {
+    const cluster = await startTestCluster({ members: 1 });
+    onTestFinished(() => cluster.close());
+    await cluster.kill('r1');
+    return { cluster, client: cluster.connect({ failFast: true }) };
+  }
+
+  test('at the start: it serves, and joins when the cluster is there', async () => {
+    const { cluster, client } = await unreachable();
+    const served = await serve(client, 'web', hello(), CALM);
+    onTestFinished(() => served.stop());
+    expect(served.registration).toBeUndefined();
+    expect(await text(served.url)).toBe('hello');
+    await cluster.restart('r1');
+    const registration = await served.registered;
+    expect(registration.url).toBe(served.url);
+    expect(await hasInstances(client, 'web')).toBe(true);
+  });
+
+  test('at the start, when it must join: it fails and listens no more', async () => {
+    const { client } = await unreachable();
+    const server = hello();
+    const options = { ...CALM, requireRegistration: true };
+    await expect(serve(client, 'web', server, options)).rejects.toThrow(errorWith('UNAVAILABLE'));
+    expect(server.listening).toBe(false);
+  });
+
+  test('at the start, and stopped before it is there: nothing is asked for any more', async () => {
+    const { cluster, client } = await unreachable();
+    const served = await serve(client, 'web', hello(), CALM);
+    await served.stop();
+    await expect(served.registered).rejects.toThrow(errorWith('CLOSED'));
+    await cluster.restart('r1');
+    const other = await cluster.connect().ready();
+    expect(await hasInstances(other, 'web')).toBe(false);
+  });
+
+  test('at the end: it closes in bounded time', async () => {
+    const cluster = await startTestCluster({ members: 1 });
+    onTestFinished(() => cluster.close());
+    const served = await serve(cluster.connect(), 'web', hello(), CALM);
+    await cluster.kill('r1');
+    const startMs = performance.now();
+    await served.stop();
+    expect(performance.now() - startMs).toBeLessThan(6_000);
+    await expect(text(served.url)).rejects.toThrow();
+  });
+
+  test('in between: what the check says is told when the cluster is back', async () => {
+    const cluster = await startTestCluster({ members: 1 });
+    onTestFinished(() => cluster.close());
+    let isFit = true;
+    const client = cluster.connect({ failFast: true });
+    const options = { ...CALM, health: () => isFit, healthIntervalMs: 20 };
+    const served = await serve(client, 'web', hello(), options);
+    onTestFinished(() => served.stop());
+    cluster.pause('r1');
+    isFit = false;
+    await new Promise((resolve) => setTimeout(resolve, 100));
+    cluster.resume('r1');
+    await until(
+      async () => (await client.instances('web')).instances[0]?.state === 'DOWN',
+      'DOWN on the roll',
+    );
+  });
+});
+
+describe('a refusal', () => {
+  test('of the id is final: it fails and listens no more', async () => {
+    const holder = stage.cluster.connect();
+    await holder.register('taken', { port: 1 }, { id: 'one' });
+    const server = hello();
+    await expect(stage.serve('taken', server, { id: 'one' })).rejects.toThrow(
+      errorWith('ID_IN_USE'),
+    );
+    expect(server.listening).toBe(false);
+  });
+
+  test('by an operator later is final, too, and it serves on', async () => {
+    const served = await stage.serve('removed', hello(), { id: 'one' });
+    await stage.client.deregister('removed', 'one');
+    await until(() => served.registration?.state === 'DEREGISTERED', 'deregistered');
+    expect(await text(served.url)).toBe('hello');
+    await served.stop();
+  });
+});
+
+describe('stopping', () => {
+  const SIGNAL = 'SIGUSR2';
+  const own = (): void => undefined;
+  afterEach(() => void process.off(SIGNAL, own));
+  const told = () => process.listenerCount(SIGNAL);
+
+  test('any number of times is stopping once', async () => {
+    const served = await stage.serve('once', hello());
+    const stopped = served.stop();
+    expect(served.stop()).toBe(stopped);
+    await stopped;
+    expect(served.registration?.state).toBe('CLOSED');
+  });
+
+  test('a signal stops every server of the process, again and again has no further effect', async () => {
+    const client = stage.cluster.connect();
+    const options = { ...CALM, signals: [SIGNAL] } as const;
+    const all = [
+      await serve(client, 'many', hello(), options),
+      await serve(client, 'many', hello(), options),
+    ];
+    expect(told()).toBe(1);
+    process.emit(SIGNAL);
+    process.emit(SIGNAL);
+    await until(() => client.state === 'CLOSED', 'the client let go of');
+    expect(all.map(({ registration }) => registration?.state)).toEqual(['CLOSED', 'CLOSED']);
+    await until(() => told() === 0, 'nobody listens for the signal');
+  });
+
+  test('an application that handles the signal itself keeps its client', async () => {
+    process.on(SIGNAL, own);
+    const client = stage.cluster.connect();
+    const served = await serve(client, 'shared', hello(), { ...CALM, signals: [SIGNAL] });
+    process.emit(SIGNAL);
+    await served.stop();
+    await until(() => told() === 1, 'only its own handler is left');
+    expect(client.state).toBe('READY');
+  });
+
+  test('a signal before it is on the roll takes back what was asked for', async () => {
+    const client = stage.cluster.connect();
+    const server = hello();
+    const serving = serve(client, 'early', server, { ...CALM, signals: [SIGNAL] });
+    await until(() => told() === 1, 'the signal is listened for');
+    process.emit(SIGNAL);
+    const served = await serving;
+    await served.stop();
+    await until(() => client.state === 'CLOSED', 'the client let go of');
+    expect(server.listening).toBe(false);
+    expect(await hasInstances(stage.client, 'early')).toBe(false);
+  });
+});
+
+describe('what cannot be served is told apart', () => {
+  const unknown: readonly unknown[] = [
+    undefined,
+    null,
+    42,
+    'app',
+    {},
+    () => undefined,
+    { callback: () => undefined },
+    createTcp(),
+    createHttp2(),
+  ];
+
+  test.each(unknown.map((app, i) => [i, app]))('nothing known: %i', async (_, app) => {
+    await expect(stage.serve('none', app as App)).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+    });
+  });
+
+  test.each([
+    [{ port: -1 }, 'port'],
+    [{ port: 65_536 }, 'port'],
+    [{ port: Number.NaN }, 'port'],
+    [{ host: '/tmp/web.sock' }, 'host'],
+    [{ health: true }, 'health'],
+    [{ healthIntervalMs: 0 }, 'healthIntervalMs'],
+    [{ healthFailures: 0 }, 'healthFailures'],
+    [{ drainWaitMs: -1 }, 'drainWaitMs'],
+    [{ deadlineMs: Number.POSITIVE_INFINITY }, 'deadlineMs'],
+    [{ signals: 'SIGTERM' }, 'signals'],
+    [{ signals: ['SIGKILL'] }, 'signals'],
+    [{ signals: ['SIGNAL'] }, 'signals'],
+    [{ boundPort: 0 }, 'boundPort'],
+    [{ healthNames: 'Echo' }, 'healthNames'],
+  ])('%o', async (options, word) => {
+    const server = hello();
+    await expect(stage.serve('none', server, options as object)).rejects.toThrow(
+      errorWith('INVALID_ARGUMENT', word),
+    );
+    expect(server.listening).toBe(false);
+  });
+
+  test('a server on a unix socket', async () => {
+    const path = join(tmpdir(), `rollcall-${process.pid}.sock`);
+    const server = hello().listen(path);
+    onTestFinished(() => void server.close());
+    await until(() => server.listening, 'listening');
+    await expect(stage.serve('none', server)).rejects.toThrowErrorMatchingInlineSnapshot(
+      `[RollcallError: INVALID_ARGUMENT: the server does not listen on a port: callers cannot reach a unix socket]`,
+    );
+    await expect(stage.client.register('none', server)).rejects.toThrowErrorMatchingInlineSnapshot(
+      `[RollcallError: INVALID_ARGUMENT: the server does not listen on a port: callers cannot reach a unix socket]`,
+    );
+  });
+
+  test('a port that is taken, and a name of a service that is none', async () => {
+    const first = await stage.serve('first', hello());
+    const port = Number(new URL(first.url).port);
+    await expect(stage.serve('second', hello(), { port })).rejects.toThrow('EADDRINUSE');
+    const server = hello();
+    await expect(stage.serve('a/b', server)).rejects.toThrow(errorWith('INVALID_ARGUMENT'));
+    expect(server.listening).toBe(false);
+  });
+});
+
+test('a server that listens everywhere is registered at an address that callers can use', async () => {
+  const served = await stage.serve('everywhere', hello(), { host: undefined });
+  expect(new URL(served.url).hostname).toBe('127.0.0.1');
+  expect(await text(served.url)).toBe('hello');
+});
+
+test('a server on IPv6 is found there', async (context) => {
+  const all = Object.values(networkInterfaces()).flat();
+  if (!all.some((each) => each?.address === '::1')) context.skip('no IPv6 here');
+  const server = hello();
+  const served = await stage.serve('six', server, { host: '::1' });
+  expect((server.address() as AddressInfo).family).toBe('IPv6');
+  expect(served.url).toMatch(/^http:\/\/\[::1\]:\d+/);
+  expect(await text(served.url)).toBe('hello');
+});

@@ -1,0 +1,42 @@
+/**
+ * Goal: a member that starts at another address is found there, even where its vote is needed to decide anything.
+ * Method: of three real members one is down, and one comes back on another port.
+ */
+import { expect, onTestFinished, test } from 'vitest';
+import { startMember } from '../../../src/server/main.js';
+import { freePorts } from '../../support/ports.js';
+import { coreOf, startCluster, until, write } from '../../support/server/real-members.js';
+
+test('two of three decide when one of them has moved, and the third finds it later', async () => {
+  const { configs, running } = await startCluster({
+    onEnd: (end) => onTestFinished(async () => void (await end())),
+  });
+  const [first, second, third] = configs;
+  for (const { name } of [second!, third!]) {
+    await running.get(name)!.close();
+    running.delete(name);
+  }
+  const [port] = await freePorts(1);
+  const peerListen = `127.0.0.1:${port}`;
+  const initialMembers = second!.initialMembers.map((member) =>
+    member.name === second!.name ? { ...member, peerAddress: peerListen } : member,
+  );
+  const moved = await startMember({ ...second!, peerListen, initialMembers });
+  running.set(second!.name, moved);
+  await until(() => moved.service.status().hasQuorum);
+  await write(moved, '/moved');
+  const addressAt = (name: string) =>
+    coreOf(running.get(name)!).raft.settledConfiguration.voters.find(
+      (voter) => voter.name === second!.name,
+    )?.peerAddress;
+  await until(() => addressAt(first!.name) === peerListen);
+
+  const back = await startMember(third!);
+  running.set(third!.name, back);
+  await until(() => addressAt(third!.name) === peerListen);
+  await write(back, '/found');
+  const { entries } = coreOf(back).tree.audit({ before: coreOf(back).tree.revision, limit: 9 });
+  expect(entries.map(({ action, subject }) => [action, subject])).toEqual([
+    ['memberMove', second!.name],
+  ]);
+}, 60_000);

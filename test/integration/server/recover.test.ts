@@ -1,0 +1,210 @@
+/**
+ * Goal: a lost majority costs what only the lost disks held, and nothing else; and nobody gets there by mistake.
+ * Method: real members on real disks, stopped one after the other, and recovered from what they leave.
+ */
+import { createHash } from 'node:crypto';
+import {
+  chownSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
+import { mkdtemp } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { type MemberConfig, startMember } from '../../../src/server/main.js';
+import { recoverCluster } from '../../../src/server/recover/recover.js';
+import { type Holding, nextGeneration, rankHoldings } from '../../../src/server/recover/survivor.js';
+import { readState } from '../../../src/server/replica/recovery.js';
+import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
+import { openStorage } from '../../../src/storage/open.js';
+import { storeMember } from '../../support/storage/stored-member.js';
+import { errorWith, mentioning } from '../../support/errors.js';
+import { redact } from '../../support/redact.js';
+import { type Cluster, coreOf, startCluster, until, write } from '../../support/server/real-members.js';
+
+const ends: (() => Promise<unknown>)[] = [];
+let cluster: Cluster;
+let folder: string;
+
+const clock = { wallMs: () => Date.now() };
+const configOf = (name: string): MemberConfig =>
+  cluster.configs.find((config) => config.name === name)!;
+const dataOf = (name: string): string => configOf(name).dataDir;
+
+async function stop(name: string): Promise<void> {
+  await cluster.running.get(name)!.close();
+  cluster.running.delete(name);
+}
+
+/** Of all files but the lock's, with their names. */
+function fingerprint(directory: string): string {
+  const hash = createHash('sha256');
+  for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' }).sort()) {
+    const path = join(directory, name);
+    if (name.startsWith('lock') || !statSync(path).isFile()) continue;
+    hash.update(name).update(readFileSync(path));
+  }
+  return hash.digest('hex');
+}
+
+/** r3 stops first and lacks the end; r1 and r2 are closed last. */
+beforeAll(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'rollcall-test-'));
+  ends.push(async () => rmSync(folder, { recursive: true }));
+  cluster = await startCluster({ onEnd: (end) => ends.push(end) });
+  await stop('r3');
+}, 60_000);
+
+afterAll(async () => {
+  for (const end of ends.reverse()) await end();
+});
+
+const recover = (folders: readonly string[], out: string, more: object = {}) =>
+  recoverCluster({ folders, out: join(folder, out), isDryRun: false, who: 'ada', clock, ...more });
+
+test('it is refused while a majority answers, and while a process uses a folder', async () => {
+  await expect(recover([dataOf('r3')], 'alive')).rejects.toMatchObject({
+    code: 'QUORUM_AT_RISK',
+    message: mentioning('r1, r2', ' 3 '),
+  });
+  await expect(recover([dataOf('r1')], 'alive')).rejects.toMatchObject({
+    code: 'EBUSY',
+    message: mentioning(`${process.pid}`),
+  });
+  await expect(recover([folder], 'alive')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+  expect(readdirSync(folder)).toEqual([]);
+});
+
+test('the furthest log goes on as a cluster of one, and who comes back from before stops for good', async () => {
+  const [first] = cluster.running.values();
+  await write(first!, '/last');
+  const lastRevision = coreOf(first!).tree.revision;
+  for (const name of [...cluster.running.keys()]) await stop(name);
+  const folders = [dataOf('r3'), dataOf('r1')];
+  const before = folders.map(fingerprint);
+
+  const dry = await recover(folders, 'r1', { isDryRun: true });
+  expect(dry).toMatchObject({ taken: { name: 'r1' }, answering: [], history: { generation: 2 } });
+  expect(existsSync(join(folder, 'r1'))).toBe(false);
+  const early = { clock: { wallMs: () => 0 } };
+  await expect(recover(folders, 'r1', early)).rejects.toThrow(
+    errorWith('INVALID_ARGUMENT', '1970-01-01'),
+  );
+
+  await recover(folders, 'r1');
+  expect(folders.map(fingerprint)).toEqual(before);
+  expect(readdirSync(folder)).toEqual(['r1']);
+  const occupied = await recover(folders, 'r1').then(() => '', String);
+  expect(redact(occupied)).toMatchInlineSnapshot(
+    `"RollcallError: INVALID_ARGUMENT: <tmp>/r1 holds the data of r1: name a new folder, or this one too among those that survive"`,
+  );
+
+  const alone = await startMember({ ...configOf('r1'), dataDir: join(folder, 'r1') });
+  ends.push(() => alone.close());
+  await until(() => alone.service.status().hasQuorum);
+  const { tree, raft } = coreOf(alone);
+  expect(raft.configuration.voters.map(({ name }) => name)).toEqual(['r1']);
+  expect(tree.revision).toBeGreaterThan((Date.now() / 1_000 - 60) * 2 ** 20);
+  expect(tree.revision).toBeGreaterThan(lastRevision);
+  await write(alone, '/after');
+  const { entries } = tree.audit({ before: tree.revision, limit: 1 });
+  expect(entries).toMatchObject([{ action: 'recover', subject: 'generation 2', who: 'ada' }]);
+  expect(['/before-0', '/last', '/after'].map((path) => tree.get(path) !== undefined)).toEqual([
+    true,
+    true,
+    true,
+  ]);
+
+  // Nobody recovers a second time beside it, from what is left of the former history.
+  await expect(recover([dataOf('r3')], 'again')).rejects.toThrow(
+    errorWith('WRONG_CLUSTER', 'r1', 'generation 2'),
+  );
+  const old = await startMember(configOf('r2'));
+  ends.push(() => old.close());
+  const ended = mentioning('generation 2');
+  expect(await old.failed).toMatchObject({ code: 'REMOVED', message: ended });
+  await old.close();
+  await expect(startMember(configOf('r2'))).rejects.toMatchObject({
+    code: 'REMOVED',
+    message: ended,
+  });
+}, 60_000);
+
+/** A folder as a member of another cluster left it: 30 nodes, and a checkpoint of the first 20. */
+async function leftBehind(name: string): Promise<string> {
+  const directory = join(folder, name);
+  await storeMember(await openStorage(directory), { trim: false });
+  return directory;
+}
+
+const harm = (file: string): void => {
+  const bytes = readFileSync(file);
+  bytes[Math.floor(bytes.length / 2)]! ^= 1;
+  writeFileSync(file, bytes);
+};
+
+async function nodesOf(out: string): Promise<number> {
+  const storage = await openStorage(join(folder, out));
+  const state = await readState(await storage.openLog(), DEFAULT_TUNING);
+  await storage.close();
+  return typeof state === 'string' ? 0 : state.tree.figures.nodes - 1;
+}
+
+test('a damaged state is made again from the log, and a damaged log leaves the state', async () => {
+  const lostState = await leftBehind('lost-state');
+  rmSync(join(lostState, 'current-state.json'));
+  for (const name of readdirSync(lostState).filter((each) => each.startsWith('state-')))
+    rmSync(join(lostState, name), { recursive: true });
+  const lostLog = await leftBehind('lost-log');
+  const segment = readdirSync(lostLog).find((name) => name.endsWith('.wal'))!;
+  const file = join(lostLog, segment);
+  truncateSync(file, readFileSync(file).findLastIndex((byte) => byte !== 0) + 1);
+  harm(file);
+
+  // As root for a member that runs as somebody else.
+  const isRoot = process.getuid?.() === 0;
+  if (isRoot) chownSync(lostState, 1234, 1234);
+  expect((await recover([lostState], 'from-log')).taken.last.index).toBe(30);
+  const made = join(folder, 'from-log');
+  const owners = ['.', 'identity.json'].map((name) => statSync(join(made, name)).uid);
+  expect(owners).toEqual(isRoot ? [1234, 1234] : [process.getuid?.(), process.getuid?.()]);
+  expect(await nodesOf('from-log')).toBe(30);
+  const { taken } = await recover([lostLog], 'from-state');
+  expect(taken.last.index).toBe(20);
+  expect(redact(taken.damage!, { offset: /\d{2,}/g })).toMatchInlineSnapshot(
+    `"log segment 1: no frame at <offset>"`,
+  );
+  expect(await nodesOf('from-state')).toBe(20);
+  expect((await recover([lostLog, lostState], 'from-both')).taken.folder).toBe(lostState);
+});
+
+test('of a cluster that was recovered before, the latest history counts, and two of them are never mixed', async () => {
+  const held = (generation: number, mark: string, index: number) =>
+    ({
+      folder: `${generation}${mark}`,
+      history: { lineage: 'c', generation, mark },
+      last: { term: 1, index },
+    }) as unknown as Holding;
+  const [old, one, other, none] = [
+    held(1, '', 9),
+    held(2, 'a', 5),
+    held(2, 'b', 5),
+    held(2, 'a', 0),
+  ];
+  expect(rankHoldings([old, one, none])).toEqual([one]);
+  expect(nextGeneration([old, one])).toBe(3);
+  expect(() => rankHoldings([one, other])).toThrow(errorWith('WRONG_CLUSTER', '2a', '2b'));
+});
+
+test('folders of two clusters are told apart', async () => {
+  const other = await leftBehind('other');
+  await expect(recover([other, dataOf('r3')], 'mixed')).rejects.toMatchObject({
+    code: 'WRONG_CLUSTER',
+  });
+});

@@ -1,0 +1,84 @@
+/**
+ * Goal: members that serve a history which has ended stop, for good, once a member of the later one has told them.
+ * Method: of three members one comes back as if the cluster had been recovered from it alone.
+ */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { type MemberConfig, startMember } from '../../../src/server/main.js';
+import { recoverCluster } from '../../../src/server/recover/recover.js';
+import { openStorage } from '../../../src/storage/open.js';
+import { until } from '../../support/drill.js';
+import { freePorts } from '../../support/ports.js';
+
+const SILENT = { debug() {}, info() {}, warn() {}, error() {} };
+
+type Member = Awaited<ReturnType<typeof startMember>>;
+
+/** Three founders, and how each is started. */
+async function found() {
+  const folder = await mkdtemp(join(tmpdir(), 'rollcall-test-'));
+  onTestFinished(() => rm(folder, { recursive: true, force: true }));
+  const ports = await freePorts(3);
+  const initialMembers = ports.map((port, i) => ({
+    name: `r${i + 1}`,
+    peerAddress: `127.0.0.1:${port}`,
+  }));
+  const config = (i: number): MemberConfig => {
+    const { name, peerAddress } = initialMembers[i]!;
+    const places = { peerListen: peerAddress, clientAddress: 'none:1', httpAddress: 'none:1' };
+    const rest = { initialMembers, ...places, logger: SILENT, doors: [] };
+    return { name, dataDir: join(folder, name), ...rest };
+  };
+  const start = async (one: MemberConfig): Promise<Member> => {
+    const member = await startMember(one);
+    onTestFinished(() => member.close());
+    return member;
+  };
+  const members = await Promise.all([0, 1, 2].map((i) => start(config(i))));
+  await until(() => members[0]!.service.status().hasQuorum, 'a leader');
+  return { folder, config, start, members: members as [Member, Member, Member] };
+}
+
+test('a later generation ends the members of the earlier one, restarts included', async () => {
+  const { config, start, members } = await found();
+  const [first, second, third] = members;
+  await third.close();
+
+  const storage = await openStorage(config(2).dataDir);
+  const history = { ...storage.identity!.history!, generation: 2, mark: 'ab' };
+  await storage.writeIdentity({ ...storage.identity!, history });
+  await storage.close();
+  const recovered = await start(config(2));
+  for (const member of [first, second])
+    expect(await member.failed).toMatchObject({ code: 'REMOVED' });
+  expect(recovered.service.status()).toMatchObject({ history, isQuarantined: false });
+
+  // What it holds may be all that is left of something: it stays as it is.
+  await recovered.close();
+  await first.close();
+  await expect(start(config(0))).rejects.toMatchObject({ code: 'REMOVED' });
+  const left = await openStorage(config(0).dataDir);
+  expect((await left.openLog()).recovered.runs.length).toBeGreaterThan(0);
+  await left.close();
+}, 60_000);
+
+test('a newcomer that waits while the majority is lost joins the recovered cluster by itself', async () => {
+  const { folder, config, start, members } = await found();
+  const [first, second, third] = members;
+  await Promise.all([second.close(), third.close()]);
+  const said: string[] = [];
+  const logger = { ...SILENT, info: (_: object, text: string) => said.push(text) };
+  const way = { initialMembers: [], joinVia: [config(0).peerListen] };
+  const joining = start({ ...config(1), dataDir: join(folder, 'emptied'), ...way, logger });
+  await until(() => said.includes('waiting to join'), 'it waits');
+  await first.close();
+  const { dataDir } = config(0);
+  const out = join(folder, 'recovered');
+  const clock = { wallMs: () => Date.now() };
+  await recoverCluster({ folders: [dataDir], out, isDryRun: false, who: 'ada', clock });
+  const recovered = await start({ ...config(0), dataDir: out });
+  const { history } = recovered.service.status();
+  expect((await joining).service.status()).toMatchObject({ history, leader: 'r1' });
+}, 60_000);

@@ -1,0 +1,86 @@
+/**
+ * Goal: members that take each other's addresses find each other, as after a power cut when machines are given their addresses
+ * anew. Method: real members are closed, and start again with their ports dealt out otherwise.
+ */
+import { onTestFinished, test } from 'vitest';
+import { startMember } from '../../../src/server/main.js';
+import { freePorts } from '../../support/ports.js';
+import { coreOf, startCluster, until, write } from '../../support/server/real-members.js';
+
+const PATIENCE = 60_000;
+
+test(
+  'all move to new places at once, which the settings of each name',
+  async () => {
+    const { configs, running } = await startCluster({
+      onEnd: (end) => onTestFinished(async () => void (await end())),
+    });
+    await Promise.all([...running.values()].map((member) => member.close()));
+    running.clear();
+    const places = (await freePorts(configs.length)).map((port) => `127.0.0.1:${port}`);
+    const initialMembers = configs.map(({ name }, i) => ({ name, peerAddress: places[i]! }));
+    const started = await Promise.all(
+      configs.map(async (config, i) => {
+        const member = await startMember({ ...config, initialMembers, peerListen: places[i]! });
+        running.set(config.name, member);
+        return member;
+      }),
+    );
+    await write(started[0]!, '/after');
+    await until(() =>
+      started.every((member) =>
+        coreOf(member).raft.settledConfiguration.voters.every(({ peerAddress }) =>
+          places.includes(peerAddress),
+        ),
+      ),
+    );
+  },
+  PATIENCE,
+);
+
+/** `to`: for r1, r2 and r3, whose place it takes; undefined: it stays down. */
+test.each([
+  { what: 'two swap', to: [1, 0, 2] },
+  { what: 'two swap while the third is down', to: [1, 0, undefined] },
+  { what: 'all three change places', to: [1, 2, 0] },
+])(
+  '$what: each finds all others, and the cluster knows where they are',
+  async ({ to }) => {
+    const { configs, running } = await startCluster({
+      onEnd: (end) => onTestFinished(async () => void (await end())),
+    });
+    const places = configs.map(({ peerListen }) => peerListen);
+    await Promise.all([...running.values()].map((member) => member.close()));
+    running.clear();
+    const started = await Promise.all(
+      to.flatMap((place, i) => {
+        if (place === undefined) return [];
+        const config = configs[i]!;
+        const peerListen = places[place]!;
+        const initialMembers = config.initialMembers.map((member) =>
+          member.name === config.name ? { ...member, peerAddress: peerListen } : member,
+        );
+        const starting = startMember({ ...config, peerListen, initialMembers });
+        return [starting.then((member) => running.set(config.name, member).get(config.name)!)];
+      }),
+    );
+    const live = to.filter((place) => place !== undefined).length;
+    await until(() =>
+      started.every(
+        ({ service }) => service.members().filter(({ reachable }) => reachable).length === live,
+      ),
+    );
+    await write(started[0]!, '/after');
+    // The cluster knows it from then on, so that whoever starts later finds them.
+    const wanted = new Map(to.map((place, i) => [`r${i + 1}`, places[place ?? i]!]));
+    await until(() =>
+      started.every((member) =>
+        coreOf(member).raft.settledConfiguration.voters.every(
+          ({ name, peerAddress }) => peerAddress === wanted.get(name),
+        ),
+      ),
+    );
+    await until(() => started.every(({ service }) => service.status().hasQuorum));
+  },
+  60_000,
+);

@@ -1,0 +1,204 @@
+/**
+ * Goal: members come and go while others fail, and nothing that was acknowledged is lost: one leader a term, equal states,
+ * three voters in the end. Method: whole members in virtual time, whose disks are lost one after the other.
+ */
+import { describe, expect, test } from 'vitest';
+import type { MembershipAnswer, MembershipRequest } from '../../../src/types/membership.js';
+import { DamagedCluster } from '../../sim/damage.js';
+import type { SimMember } from '../../sim/sim-member.js';
+
+const ASK_EVERY_MS = 100;
+
+function ask(at: SimMember, request: MembershipRequest, told: (a: MembershipAnswer) => void): void {
+  at.member?.changeMembers(request, 2_000, told);
+}
+
+/** As a newcomer's process does: of anybody, again and again. Answers whether it is settled. */
+function join(cluster: DamagedCluster, { id, name }: SimMember): () => boolean {
+  let isSettled = false;
+  const member = { id, name, peerAddress: `${name}:1` };
+  const stop = cluster.world.every(ASK_EVERY_MS, () => {
+    const others = cluster.standing.filter((sim) => sim.id !== id && sim.isUp);
+    if (others.length === 0) return;
+    ask(
+      cluster.world.random.pick(others),
+      { action: 'join', member, by: { who: 'member:r4', why: '' } },
+      (answer) => {
+        isSettled ||= answer.isSettled;
+        if (isSettled) stop();
+      },
+    );
+  });
+  return () => isSettled;
+}
+
+/** An operator's, until it is done. */
+async function act(
+  cluster: DamagedCluster,
+  action: 'promote' | 'remove' | 'lead',
+  name: string,
+): Promise<void> {
+  let isDone = false;
+  const stop = cluster.world.every(ASK_EVERY_MS, () => {
+    const { leader } = cluster;
+    if (leader === undefined || isDone) return;
+    ask(leader, { action, name, isDryRun: false }, ({ code }) => {
+      isDone ||= code === undefined;
+    });
+  });
+  await cluster.until(`${action} ${name}`, () => isDone);
+  stop();
+}
+
+function votersOf(cluster: DamagedCluster): string[] {
+  const voters = cluster.leader?.member?.core.raft.configuration.voters ?? [];
+  return voters.map(({ name, id }) => `${name} ${id}`).sort();
+}
+
+/** One more trouble while a newcomer learns. The third is cut off from both: nobody leads for a while. */
+function disturb(cluster: DamagedCluster, newcomer: SimMember): void {
+  const { world, network } = cluster;
+  const random = world.random;
+  const sim = random.pick([newcomer, newcomer, ...cluster.standing]);
+  const forMs = random.below(2_000);
+  if (random.chance(5_000)) {
+    sim.stop(random.pick(['kill', 'power']));
+    world.schedule(forMs, () => sim.start());
+    return;
+  }
+  const others = cluster.standing.filter((other) => other !== sim);
+  const each = (change: (a: SimMember['id'], b: SimMember['id']) => void) => {
+    for (const { id } of others) {
+      change(sim.id, id);
+      change(id, sim.id);
+    }
+  };
+  each((a, b) => network.cut(a, b));
+  world.schedule(forMs, () => each((a, b) => network.heal(a, b)));
+}
+
+describe('disks that are lost', () => {
+  const seeds = Array.from({ length: 12 }, (_, i) => 100 + i);
+  test.each(seeds)('one after the other, with trouble meanwhile: seed %i', async (seed) => {
+    const trimming = seed % 2 === 0 ? { checkpointEntries: 20, logKeptBytes: 0 } : {};
+    const cluster = await DamagedCluster.founded(seed, { silentMs: 1_500, ...trimming });
+    for (let round = 0; round < 4; round++) {
+      await cluster.write(30);
+      const lost = cluster.world.random.pick(cluster.standing);
+      lost.stop('power');
+      lost.isOut = true;
+      const newcomer = cluster.add(lost.name);
+      newcomer.start();
+      const isSettled = join(cluster, newcomer);
+      await cluster.write(cluster.world.random.below(400));
+      disturb(cluster, newcomer);
+      await cluster.write(50);
+      await cluster.until(`${newcomer.name} votes`, isSettled, 60_000);
+      await cluster.untilEqual();
+    }
+    const standing = cluster.standing.map(({ name, id }) => `${name} ${id}`).sort();
+    await cluster.until('somebody leads', () => cluster.leader !== undefined);
+    expect(votersOf(cluster)).toEqual(standing);
+    expect(cluster.problems).toEqual([]);
+    expect(cluster.members.flatMap(({ failure }) => failure ?? [])).toEqual([]);
+  });
+});
+
+test('a voter that was away when a member joined follows it, and votes for it (R13)', async () => {
+  const cluster = await DamagedCluster.founded(7);
+  const [r1, r2, away] = cluster.members as [SimMember, SimMember, SimMember];
+  away.stop('kill');
+  const r4 = cluster.add('r4');
+  r4.start();
+  const isSettled = join(cluster, r4);
+  await cluster.until('r4 has caught up', isSettled);
+  expect(votersOf(cluster)).toHaveLength(3);
+  await act(cluster, 'promote', 'r4');
+  expect(votersOf(cluster)).toHaveLength(4);
+  await cluster.write(20);
+  await act(cluster, 'lead', 'r1');
+  await cluster.until('r1 leads', () => cluster.leader === r1);
+  // Three of the four must agree, and r4 alone may lead: nobody else is up to date and well.
+  r1.stop('kill');
+  r2.member!.core.parts.leadership.diskIs('sick');
+  away.start();
+  await cluster.until('r4 leads', () => cluster.leader === r4);
+  await cluster.until('who was away follows', () => away.member?.core.raft.leader === r4.id);
+  expect(await cluster.change(r4)).toMatchObject({ type: 'outcome' });
+  r1.start();
+  await cluster.untilEqual();
+  expect(cluster.problems).toEqual([]);
+});
+
+test('a member that was removed while it was away is told, and disturbs nobody', async () => {
+  const cluster = await DamagedCluster.founded(8);
+  const [r1, , removed] = cluster.members as [SimMember, SimMember, SimMember];
+  removed.stop('kill');
+  await cluster.write(5);
+  await act(cluster, 'remove', 'r3');
+  const { term } = cluster.leader!.member!.core.raft;
+  removed.start();
+  await cluster.until('it stops', () => removed.failure !== undefined);
+  expect(removed.failure).toMatchObject({ code: 'REMOVED' });
+  expect(r1.member!.core.raft.term).toBe(term);
+  expect(votersOf(cluster)).toHaveLength(2);
+  expect(cluster.problems).toEqual([]);
+});
+
+test('a leader that removes itself hands over, and stops', async () => {
+  const cluster = await DamagedCluster.founded(9);
+  const leader = cluster.leader!;
+  await act(cluster, 'remove', leader.name);
+  await cluster.until('it stops', () => leader.failure !== undefined);
+  await cluster.until('another leads', () => ![undefined, leader].includes(cluster.leader));
+  expect(votersOf(cluster)).toHaveLength(2);
+  expect(cluster.problems).toEqual([]);
+});
+
+test('what would cost the quorum is refused', async () => {
+  const cluster = await DamagedCluster.founded(10);
+  const leader = cluster.leader!;
+  const [one, other] = cluster.members.filter((sim) => sim !== leader) as [SimMember, SimMember];
+  one.stop('kill');
+  await cluster.pass(2_500);
+  let answer: MembershipAnswer | undefined;
+  ask(leader, { action: 'remove', name: other.name, isDryRun: false }, (told) => {
+    answer = told;
+  });
+  await cluster.until('it is answered', () => answer !== undefined);
+  expect(answer).toMatchObject({ code: 'QUORUM_AT_RISK' });
+  expect(answer!.text).toContain(one.name);
+  expect(votersOf(cluster)).toHaveLength(3);
+});
+
+test('of seven that join, two vote when five are to, and the latest learn again when three are', async () => {
+  const cluster = await DamagedCluster.founded(11);
+  const newcomers = Array.from({ length: 7 }, (_, i) => cluster.add(`r${i + 4}`));
+  for (const newcomer of newcomers) newcomer.start();
+  const settled = newcomers.map((newcomer) => join(cluster, newcomer));
+  await cluster.until(
+    'all have caught up',
+    () => settled.every((isSettled) => isSettled()),
+    60_000,
+  );
+  expect(votersOf(cluster)).toHaveLength(3);
+  const by = { who: 'ada', why: 'a third rack' };
+  for (const count of [5, 3]) {
+    ask(cluster.leader!, { action: 'voters', count, isDryRun: false, by }, () => {});
+    await cluster.until(`${count} vote`, () => votersOf(cluster).length === count, 60_000);
+    await cluster.write(20);
+    expect(votersOf(cluster)).toHaveLength(count);
+  }
+  await cluster.untilEqual();
+  const { tree } = cluster.leader!.member!.core;
+  const { entries } = tree.audit({ before: tree.revision, limit: 100 });
+  expect(
+    entries
+      .filter(({ who }) => !who.includes('member:'))
+      .map(({ action, subject }) => [action, subject]),
+  ).toEqual([
+    ['memberVoters', '3'],
+    ['memberVoters', '5'],
+  ]);
+  expect(cluster.problems).toEqual([]);
+});

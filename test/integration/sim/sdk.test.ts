@@ -1,0 +1,132 @@
+/**
+ * Goal: programs that use the SDK as it is shipped, over the production gRPC door, work in virtual time: quickly
+ * while all is well, and on through the death of a leader. Method: two of each kind over a cluster without other
+ * faults, judged by the checkers; and twice the same seed.
+ */
+import { expect, test } from 'vitest';
+import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
+import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
+import { judge } from '../../sim/checkers/index.js';
+import { STEP_CHECKS, TRUTH_TAP } from '../../sim/checkers/steps.js';
+import { KINDS, SdkFleet } from '../../sim/clients/sdk/index.js';
+import { Machine } from '../../sim/clients/sdk/machine.js';
+import type { SdkProgram } from '../../sim/clients/sdk/program.js';
+import { Cluster } from '../../sim/cluster.js';
+import type { StepCheck } from '../../sim/parts.js';
+import { drawSwarm } from '../../sim/swarm.js';
+import { World } from '../../sim/world.js';
+
+const LINK = { floorMs: 0.2, meanMs: 0.4, loss: 0, repeat: 0, overtake: 0, silentDeath: 0 };
+const CALM = {
+  members: 3,
+  tuning: DEFAULT_TUNING,
+  raftLimits: RAFT_LIMITS_DEFAULT,
+  diskDelayMsMax: 1,
+  network: LINK,
+  linksDiffer: false,
+};
+
+class CalmRun {
+  readonly world: World;
+  readonly cluster: Cluster;
+  readonly fleet: SdkFleet;
+  readonly truth: ReturnType<typeof TRUTH_TAP>;
+  readonly #inside: readonly StepCheck[];
+  programs: readonly SdkProgram[] = [];
+
+  constructor(seed: number) {
+    this.world = new World(seed);
+    this.cluster = new Cluster(this.world, { ...drawSwarm(this.world), ...CALM });
+    this.fleet = new SdkFleet(this.cluster);
+    this.truth = TRUTH_TAP(this.cluster);
+    this.#inside = STEP_CHECKS.map((create) => create(this.cluster));
+  }
+
+  pass(ms: number): Promise<void> {
+    return this.world.run(ms, () => {
+      for (const check of this.#inside) check.step();
+    });
+  }
+
+  async begin(): Promise<void> {
+    const { world, cluster, fleet } = this;
+    for (const member of cluster.members) member.start();
+    await this.pass(1_500);
+    const random = world.stream('founder');
+    const founder = new Machine({ cluster, name: 'founder', random, timeoutMs: 2_000 });
+    const made = fleet.paths.map((path) => founder.client.create(path));
+    await this.pass(500);
+    await Promise.all(made);
+    this.programs = [...KINDS, ...KINDS].map((kind, i) =>
+      fleet.createOf(kind, `c${i}`, { random: world.stream(`c${i}`), pauses: undefined }),
+    );
+    for (const program of this.programs) program.start();
+  }
+
+  /** Answers all that must not be. */
+  async end(): Promise<readonly string[]> {
+    for (const program of this.programs) program.drain();
+    await this.pass(1_500);
+    for (const check of [...this.#inside, ...this.fleet.checks])
+      check.final(this.world.nowMs() - 2_000);
+    const violations = judge(this.cluster.recorder.history(this.truth()));
+    return [
+      ...this.cluster.problems,
+      ...this.programs.flatMap((program) => program.problems()),
+      ...violations.map(({ rule, text }) => `${rule}: ${text}`),
+    ];
+  }
+
+  /** Calls that ended otherwise than well, and the longest that one took. */
+  get calls() {
+    const { operations } = this.cluster.recorder.history(this.truth());
+    const failed = operations.filter(({ seen }) => seen?.type === 'failure');
+    const longestMs = Math.max(...operations.map(({ startMs, endMs = 1e9 }) => endMs - startMs));
+    return { count: operations.length, failed: failed.length, longestMs };
+  }
+}
+
+test('while all is well, everything works, and no call takes long', async () => {
+  const run = new CalmRun(11);
+  await run.begin();
+  await run.pass(6_000);
+  const { count, failed, longestMs } = run.calls;
+  expect(await run.end()).toEqual([]);
+  expect(count).toBeGreaterThan(50);
+  expect(failed).toBe(0);
+  expect(longestMs).toBeLessThan(100);
+  expect(run.fleet.fence.grants).toBeGreaterThan(5);
+});
+
+test('through the death of the leader every program goes on, and no promise is broken', async () => {
+  const run = new CalmRun(12);
+  await run.begin();
+  await run.pass(1_500);
+  const leader = run.cluster.members.find(({ member }) => member?.core.raft.role === 'leader')!;
+  const before = run.calls.count;
+  leader.stop('kill');
+  await run.pass(1_000);
+  leader.start();
+  await run.pass(3_000);
+  expect(await run.end()).toEqual([]);
+  expect(run.calls.count).toBeGreaterThan(before + 50);
+});
+
+test('the same seed shows the same programs the same', async () => {
+  const hashes = [];
+  for (let i = 0; i < 2; i++) {
+    const run = new CalmRun(13);
+    await run.begin();
+    await run.pass(2_000);
+    hashes.push([run.world.traceHash, run.world.events, run.calls.count]);
+  }
+  expect(hashes[0]).toEqual(hashes[1]);
+});
+
+test('a new version gets its users step by step, while callers say how it does', async () => {
+  const run = new CalmRun(13);
+  await run.begin();
+  await run.pass(12_000);
+  expect(await run.end()).toEqual([]);
+  expect(run.fleet.answers.size).toBeGreaterThan(3);
+});

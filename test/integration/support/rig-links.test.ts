@@ -1,0 +1,138 @@
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, onTestFinished, test } from 'vitest';
+import { RigLinks } from '../../support/rig-links.js';
+import { holdsPort } from '../../support/socket-owner.js';
+
+/** An echo named "b", reached through the rig by "a". */
+async function startEcho() {
+  const server = createServer({ allowHalfOpen: true }, (socket) => {
+    socket.on('error', () => {});
+    socket.pipe(socket);
+  });
+  server.listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const target = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const links = new RigLinks(1);
+  // Others on this machine may still look for whoever had the port before.
+  const whoseIs = (port: number) => (holdsPort(process.pid, port) ? 'a' : undefined);
+  const place = await links.listen({ target, to: 'b', whoseIs });
+  onTestFinished(async () => {
+    await links.close();
+    server.close();
+  });
+  return { links, place };
+}
+
+function open(place: string): Socket {
+  const [host, port] = place.split(':');
+  const socket = connect({ host: host!, port: Number(port), allowHalfOpen: true });
+  socket.on('error', () => {});
+  onTestFinished(() => void socket.destroy());
+  return socket;
+}
+
+function collect(socket: Socket): { text: string } {
+  const got = { text: '' };
+  socket.setEncoding('utf8').on('data', (piece: string) => {
+    got.text += piece;
+  });
+  return got;
+}
+
+async function untilText(got: { text: string }, wanted: string): Promise<void> {
+  while (got.text !== wanted) await sleep(5);
+}
+
+test('bytes pass unchanged, and so does the end of a connection', async () => {
+  const { place } = await startEcho();
+  const socket = open(place);
+  const got = collect(socket);
+  const sent = 'abcdefg'.repeat(50_000);
+  socket.end(sent);
+  await once(socket, 'end');
+  expect(got.text).toBe(sent);
+});
+
+test('one direction held: what is sent arrives, and the answer comes when it is let go', async () => {
+  const { links, place } = await startEcho();
+  const socket = open(place);
+  const got = collect(socket);
+  socket.write('1');
+  await untilText(got, '1');
+  const undo = links.impose([['b', 'a']], { isHeld: true });
+  socket.write('2');
+  await sleep(100);
+  expect(got.text).toBe('1');
+  undo();
+  await untilText(got, '12');
+});
+
+test('what is held back does not tell that the other side has gone', async () => {
+  const { links, place } = await startEcho();
+  const socket = open(place);
+  socket.write('1');
+  await once(socket, 'data');
+  const both = [
+    ['a', 'b'],
+    ['b', 'a'],
+  ] as const;
+  const undo = links.impose(both, { isHeld: true });
+  socket.destroy();
+  // Its own side has gone; the other is told later.
+  while (links.connections > 1) await sleep(5);
+  await sleep(100);
+  expect(links.connections).toBe(1);
+  undo();
+  while (links.connections > 0) await sleep(5);
+});
+
+test('a connection ends in front of the byte that was named, and a new one passes', async () => {
+  const { links, place } = await startEcho();
+  const socket = open(place);
+  const got = collect(socket);
+  links.impose([['b', 'a']], { cutAtByte: 3 });
+  socket.write('12345');
+  await once(socket, 'end');
+  expect(got.text).toBe('123');
+  const next = open(place);
+  const after = collect(next);
+  next.write('67890');
+  await untilText(after, '67890');
+});
+
+test('rules add up, and each goes by itself', async () => {
+  const { links, place } = await startEcho();
+  const slow = links.impose([['a', 'b']], { delayMs: [60, 60] });
+  const held = links.impose([['a', 'b']], { isHeld: true });
+  const socket = open(place);
+  const got = collect(socket);
+  socket.write('1');
+  await sleep(80);
+  expect(got.text).toBe('');
+  held();
+  await untilText(got, '1');
+  const startMs = performance.now();
+  socket.write('2');
+  await untilText(got, '12');
+  expect(performance.now() - startMs).toBeGreaterThan(55);
+  slow();
+});
+
+test('refused and unknown callers are turned away, and who cuts is told how many', async () => {
+  const { links, place } = await startEcho();
+  const socket = open(place);
+  socket.write('1');
+  await once(socket, 'data');
+  let ends = 0;
+  links.onEnd.set('a', () => {
+    ends++;
+  });
+  links.impose([['a', 'b']], { isRefused: true });
+  const refused = open(place);
+  await new Promise((resolve) => refused.once('close', resolve));
+  expect(links.cut('a', 'b')).toBe(1);
+  while (ends === 0) await sleep(5);
+  expect(ends).toBe(1);
+});

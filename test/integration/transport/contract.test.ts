@@ -1,0 +1,62 @@
+/** Both transports sit the same exam, and the one of real members sits it again where they prove themselves. */
+
+import { CALM_POLICY, MemoryNetwork } from '../../../src/transport/memory-network.js';
+import type { Prover } from '../../../src/transport/proof/prover.js';
+import {
+  createSocketTransport,
+  type SocketTransport,
+} from '../../../src/transport/socket-transport.js';
+import type { Transport } from '../../../src/transport/transport.js';
+import { describeTransfer } from '../../support/contract/transfer.js';
+import { describeTransport, memberId, type TransportsUnderTest } from '../../support/contract/transport.js';
+import { proverOf, silentLogger, TlsCluster } from '../../support/transport/support.js';
+
+async function overSockets(
+  prover?: (name: string) => Prover | Promise<Prover>,
+): Promise<TransportsUnderTest> {
+  const opened: Transport[] = [];
+  const addresses = new Map<string, string>();
+  return {
+    open: async (name, history) => {
+      const transport: SocketTransport = await createSocketTransport({
+        listen: addresses.get(name) ?? '127.0.0.1:0',
+        self: { id: memberId(name), name },
+        logger: silentLogger,
+        prover: await prover?.(name),
+      });
+      opened.push(transport);
+      addresses.set(name, transport.address);
+      await transport.meet({ initialMembers: [], known: { history, founders: [], version: 10 } });
+      return transport;
+    },
+    kill: (transport) => transport.close(),
+    dispose: async () => {
+      await Promise.all(opened.map((transport) => transport.close()));
+    },
+  };
+}
+
+async function inMemory(): Promise<TransportsUnderTest> {
+  const network = new MemoryNetwork({
+    schedule: (delayMs, fn) => {
+      if (delayMs === 0) setImmediate(fn);
+      else setTimeout(fn, delayMs).unref();
+    },
+    policy: CALM_POLICY,
+  });
+  return {
+    open: async (name, history) => network.join({ self: { id: memberId(name), name }, history }),
+    kill: (transport) => transport.close(),
+    dispose: async () => {},
+  };
+}
+
+for (const describeIt of [describeTransport, describeTransfer]) {
+  describeIt('socket transport', () => overSockets());
+  describeIt('socket transport with a join secret', () => overSockets(proverOf));
+  describeIt('socket transport with TLS', () => {
+    const cluster = new TlsCluster();
+    return overSockets((name) => cluster.proverOf(name));
+  });
+  describeIt('transport in memory', inMemory);
+}

@@ -1,0 +1,157 @@
+/**
+ * Whoever reaches the peer port without being a peer: wrong cluster, wrong version, this very member, or bytes of
+ * any kind. Each link ends with a word that says why, and nothing is delivered.
+ */
+
+import { type ServiceError, status } from '@grpc/grpc-js';
+import fc from 'fast-check';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { PEER_PROTOCOL_VERSION } from '../../../src/codec/peer.js';
+import { dialPeer, PEER_SERVICE } from '../../../src/transport/grpc/service.js';
+import type { EndWord } from '../../../src/transport/link/frame.js';
+import {
+  createSocketTransport,
+  type SocketTransport,
+} from '../../../src/transport/socket-transport.js';
+import { parseHostPort } from '../../../src/types/address.js';
+import { firstHistory } from '../../../src/types/history.js';
+import { asClusterId } from '../../../src/types/ids.js';
+import type { PeerHello } from '../../../src/types/peer.js';
+import { CLUSTER, forward, memberId, Recorder, until } from '../../support/contract/transport.js';
+import { helloFrame, messageFrames, RawLink } from '../../support/raw-link.js';
+import { silentLogger } from '../../support/transport/support.js';
+
+let transport: SocketTransport;
+let recorder: Recorder;
+
+beforeEach(async () => {
+  transport = await createSocketTransport({
+    listen: '127.0.0.1:0',
+    self: { id: memberId('a'), name: 'a' },
+    logger: silentLogger,
+  });
+  await transport.meet({
+    initialMembers: [],
+    known: { history: firstHistory(CLUSTER), founders: [], version: 10 },
+  });
+  recorder = new Recorder();
+});
+
+afterEach(() => transport.close());
+
+const hello = (change: Partial<PeerHello>): Buffer =>
+  helloFrame({ history: firstHistory(CLUSTER), memberId: memberId('b'), ...change });
+
+const messages = (): Buffer => messageFrames([forward(1)])[0]!;
+
+/** Sends the frames on a new link, says nothing more, and resolves with how it ends. */
+function converse(frames: readonly Uint8Array[]): Promise<EndWord> {
+  const link = new RawLink(transport.address, false);
+  link.say(...frames);
+  return link.ended;
+}
+
+describe('the peer port', () => {
+  it.each([
+    ['of another cluster', { history: firstHistory(asClusterId('d'.repeat(32))) }],
+    ['of a cluster with another name', { cluster: 'staging' }],
+    ['of no cluster', { history: undefined }],
+    ['of another protocol', { protocolVersion: PEER_PROTOCOL_VERSION + 1 }],
+    ['with the id of this member', { memberId: memberId('a') }],
+  ])('refuses a member %s', async (_who, change) => {
+    transport.start(recorder);
+    const end = await converse([hello(change), messages()]);
+    expect(end.isRefused).toBe(true);
+    expect(end.reason).toMatchSnapshot();
+    expect(recorder.received).toEqual([]);
+    expect(recorder.connects).toEqual([]);
+  });
+
+  it('delivers nothing without a hello', async () => {
+    transport.start(recorder);
+    expect((await converse([messages()])).isRefused).toBe(true);
+    expect(recorder.received).toEqual([]);
+  });
+
+  it('is not ready before the start', async () => {
+    const end = await converse([hello({}), messages()]);
+    expect(end.isRefused).toBe(false);
+    expect(end.reason).toMatchInlineSnapshot(`"the member is not ready"`);
+  });
+
+  it('keeps one link of a member: the newest', async () => {
+    transport.start(recorder);
+    const first = converse([hello({})]);
+    await until(() => expect(recorder.connects).toHaveLength(1));
+    const second = new RawLink(transport.address);
+    onTestFinished(() => second.close());
+    second.say(hello({}));
+    const end = await first;
+    expect(end.isRefused).toBe(false);
+    expect(end.reason).toMatchInlineSnapshot(`"replaced by a newer link"`);
+    await until(() => expect(second.kinds).toContain('hello'));
+    second.say(messages());
+    await until(() => expect(recorder.received).toHaveLength(1));
+  });
+
+  it('survives bytes of any kind, before and after the hello', async () => {
+    transport.start(recorder);
+    recorder.receive = () => {};
+    const anyFrames = fc.array(fc.uint8Array({ maxLength: 200 }), { minLength: 1, maxLength: 4 });
+    await fc.assert(
+      fc.asyncProperty(fc.boolean(), anyFrames, async (greets, frames) => {
+        const bad = [...frames, Uint8Array.of(1)];
+        const end = await converse(greets ? [hello({}), ...bad, Buffer.alloc(20)] : bad);
+        expect(end.reason).toMatch(/damaged|replaced|hello/);
+      }),
+      { numRuns: 40 },
+    );
+    void converse([hello({ memberId: memberId('c') }), messages()]);
+    await until(() => expect(recorder.connects).toContain(memberId('c')));
+  });
+
+  it('serves no checkpoint to another cluster', async () => {
+    transport.start(recorder);
+    const { path, requestSerialize, responseDeserialize } = PEER_SERVICE.FetchCheckpoint;
+    const request = {
+      clusterId: 'other',
+      generation: 1,
+      mark: '',
+      memberId: 'x',
+      index: 1,
+      term: 1,
+      afterKey: new Uint8Array(),
+    };
+    const { address } = transport;
+    const client = dialPeer({ address, place: parseHostPort(address)! });
+    onTestFinished(() => client.close());
+    const call = client.makeServerStreamRequest(
+      path,
+      requestSerialize,
+      responseDeserialize,
+      request,
+    );
+    call.on('data', () => {});
+    const error = await new Promise<ServiceError>((resolve) => call.on('error', resolve));
+    expect(error.code).toBe(status.FAILED_PRECONDITION);
+    expect(recorder.requests).toEqual([]);
+  });
+
+  it('takes no question that is longer than a founder could ask', async () => {
+    const { path, requestSerialize, responseDeserialize } = PEER_SERVICE.Meet;
+    const founder = { name: 'x'.repeat(1_000), id: 'x', peerAddress: 'x:1' };
+    const nobody = { name: 'b', memberId: 'b', clusterId: '', protocolVersion: 1, generation: 1 };
+    const question = {
+      ...nobody,
+      ...{ mark: '', clusterName: 'rollcall', version: 10 },
+      founders: Array(100).fill(founder),
+    };
+    const { address } = transport;
+    const client = dialPeer({ address, place: parseHostPort(address)! });
+    onTestFinished(() => client.close());
+    const error = await new Promise<ServiceError | null>((resolve) =>
+      client.makeUnaryRequest(path, requestSerialize, responseDeserialize, question, resolve),
+    );
+    expect(error?.code).toBe(status.RESOURCE_EXHAUSTED);
+  });
+});

@@ -1,0 +1,46 @@
+/** Nobody takes a third of a service off the roll by a change of the rules that he took for harmless. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { mode, revoke, revokeToken } from '../../../../src/cli/commands/access.js';
+import { startTestCluster } from '../../../../src/testing/index.js';
+import { mentioning } from '../../../support/errors.js';
+
+test('a change of the rules says what leaves the roll, and wants --yes where that is much', async () => {
+  const cluster = await startTestCluster({ members: 1 });
+  onTestFinished(() => cluster.close());
+  const out = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  const notes = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => void vi.restoreAllMocks());
+  const { access } = cluster.connect().admin;
+  const ann = cluster.connect({ token: await access.createToken('ann', { roles: ['admin'] }) });
+  for (const name of ['web', 'old']) {
+    const token = await access.createToken(name, { roles: ['service'] });
+    const server = cluster.connect({ token });
+    for (let port = 1; port <= (name === 'web' ? 3 : 1); port++)
+      await server.register('web', { address: '10.0.0.1', port }, { id: `${name}-${port}` });
+  }
+  const stranger = cluster.connect();
+  await stranger.register('db', { address: '10.0.0.1', port: 1 });
+  await expect(mode(ann, 'enforce', { acceptStrangersAsMembers: true })).rejects.toMatchObject({
+    message: mentioning('db', '--yes'),
+  });
+  expect((await ann.instances('db')).instances).toHaveLength(1);
+  // It was refused, so none has left.
+  expect(notes.mock.calls.join('')).toMatchInlineSnapshot(`
+    "db: 1 of 1 instances would leave the roll
+    "
+  `);
+  await mode(ann, 'enforce', { yes: true, acceptStrangersAsMembers: true });
+  await expect.poll(async () => (await ann.instances('db')).instances.length).toBe(0);
+  await revokeToken(ann, 'old', {});
+  expect(notes.mock.calls.join('')).toMatchInlineSnapshot(`
+    "db: 1 of 1 instances would leave the roll
+    db: 1 of 1 instances would leave the roll
+    web: 1 of 4 instances would leave the roll
+    "
+  `);
+  await expect.poll(async () => (await ann.instances('web')).instances.length).toBe(3);
+  await expect(revoke(ann, 'token:web', {})).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: NEEDS_CONSENT: 3 of 3 instances of web may not register any more: give their servers a role with \`register\` first, or accept that they leave the roll (--yes, \`acceptLosses\`)]`,
+  );
+  expect(out).toHaveBeenCalled();
+});

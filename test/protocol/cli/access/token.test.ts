@@ -1,0 +1,116 @@
+/** Tokens from the command line: none that a program uses is lost by mistake, and a name that is wrong is put right. */
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { createToken, grant, hasToken, revokeToken } from '../../../../src/cli/commands/access.js';
+import { CAUSES } from '../../../../src/cli/errors.js';
+import { takeFirst } from '../../../../src/cli/walk.js';
+import { type Client, connect } from '../../../../src/client/index.js';
+import { eventually, Harness } from '../../../support/doors/grpc/harness.js';
+import { mentioning } from '../../../support/errors.js';
+import { redact } from '../../../support/redact.js';
+
+let harness: Harness;
+let client: Client;
+
+beforeAll(async () => {
+  harness = await Harness.start();
+  await eventually(() => harness.member.service.clusterVersion >= 7);
+  client = connect(harness.address);
+});
+
+afterAll(async () => {
+  await client.close();
+  await harness.stop();
+});
+
+const WEB = { name: 'web', role: ['service'], ttl: 'forever' } as const;
+
+/** What a command says to people. */
+function listen(): () => string {
+  const out = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  const notes = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => void vi.restoreAllMocks());
+  return () => [...out.mock.calls, ...notes.mock.calls].map(([text]) => text).join('');
+}
+
+test('a token that is in use is replaced only when that was asked for, and the audit says so', async () => {
+  const said = listen();
+  await createToken(client, WEB);
+  await expect(createToken(client, WEB)).rejects.toMatchObject({
+    message: mentioning('web'),
+    remedy: expect.stringContaining('--replace'),
+  });
+  await createToken(client, { ...WEB, replace: true });
+  await createToken(client, { ...WEB, leaked: true, reason: 'it leaked' });
+  const audit = await takeFirst(client.admin.audit(), 3);
+  expect(audit.map(({ subject, why }) => [subject, why])).toMatchInlineSnapshot(`
+    [
+      [
+        "token web",
+        "it leaked (replaces the former token)",
+      ],
+      [
+        "token web",
+        "replaces the former token",
+      ],
+      [
+        "token web",
+        "",
+      ],
+    ]
+  `);
+  expect(
+    redact(said(), { token: /rct_\S+/g, revision: /(?<=revision )\d+/g }),
+  ).toMatchInlineSnapshot(`
+    "<token>
+    <token>
+    <token>
+    token:web has role service; it does not end. It is not shown again
+    token:web has role service; it does not end. It is not shown again
+    the former token is good for another hour: give this one to the programs that used it
+    token:web has role service; it does not end. It is not shown again
+    the former token is refused from now on: give this one to the programs that used it
+    "
+  `);
+});
+
+test('a token that has ended may be made anew', () => {
+  const rule = { kind: 'token', name: 'web', endsAt: 1_000 } as const;
+  expect(hasToken([rule], 'web', 999)).toBe(true);
+  expect(hasToken([rule], 'web', 1_000)).toBe(false);
+  expect(hasToken([{ ...rule, endsAt: 0 }], 'web', 1_000)).toBe(true);
+  expect(hasToken([{ ...rule, name: 'shop' }], 'web', 999)).toBe(false);
+});
+
+test('a token of a namespace is called by its whole name, as it is in rules', async () => {
+  await client.admin.createNamespace('staging');
+  await using there = connect(harness.address, { namespace: 'staging' });
+  const said = listen();
+  await createToken(there, { name: 'ci', role: ['operator'], ttl: 'forever' });
+  expect(said()).toEqual(mentioning('token:staging/ci', 'operator'));
+  const again = createToken(there, { name: 'ci', role: ['operator'], ttl: 'forever' });
+  await expect(again).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[Exit: there is a token ci already: programs that use it would be refused]`,
+  );
+});
+
+test('a role that is none brings the one that was meant', async () => {
+  const unknown = { who: 'cert:ann', roles: ['callr'], reason: undefined };
+  await expect(grant(client, unknown)).rejects.toMatchObject({
+    message: mentioning('callr', 'caller'),
+  });
+  await expect(createToken(client, { ...WEB, name: 'x', role: ['servic'] })).rejects.toMatchObject({
+    message: expect.stringMatching(/\bservic\b.*\bservice\b/),
+  });
+});
+
+test('granting a role to an unknown token suggests creating the token', async () => {
+  const granted = grant(client, { who: 'token:nobody', roles: ['caller'], reason: undefined });
+  await expect(granted).rejects.toMatchObject({ code: 2, remedy: CAUSES.unknownToken.remedy });
+});
+
+test('revoking an unknown token suggests listing the rules', async () => {
+  await expect(revokeToken(client, 'nobody', {})).rejects.toMatchObject({
+    code: 1,
+    remedy: CAUSES.unknownRule.remedy,
+  });
+});

@@ -1,0 +1,44 @@
+/** Goal: what is offered after Tab is what the command can answer, also of those who left. */
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { type Completion, liveNames } from '../../../../src/cli/commands/completion.js';
+import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+
+let cluster: TestCluster;
+
+beforeAll(async () => {
+  cluster = await startTestCluster({ members: 1 });
+});
+
+afterAll(() => cluster.close());
+
+it('instances are those on the roll, then those that left, with how', async () => {
+  const client = cluster.connect();
+  await client.register('web', { port: 1 }, { id: 'here' });
+  for (const id of ['gone', 'here-again']) {
+    await (await client.register('web', { port: 2 }, { id })).close();
+  }
+  await client.register('web', { port: 2 }, { id: 'here-again' });
+  const place: Completion = {
+    word: 'web/',
+    before: '',
+    candidates: [],
+    endpoints: undefined,
+    live: 'instances',
+  };
+  expect(await liveNames(client, place)).toMatchInlineSnapshot(`
+    [
+      {
+        "about": "127.0.0.1:1 UP",
+        "value": "web/here",
+      },
+      {
+        "about": "127.0.0.1:2 UP",
+        "value": "web/here-again",
+      },
+      {
+        "about": "left: closed",
+        "value": "web/gone",
+      },
+    ]
+  `);
+});

@@ -1,0 +1,40 @@
+/** Members and instances are asked past any proxy of the environment, as `fetch` asks otherwise. */
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { expect, onTestFinished, test } from 'vitest';
+import { fetchDirectly } from '../../../src/cli/direct-fetch.js';
+
+async function serve(): Promise<string> {
+  const server = createServer((request, response) => {
+    const status = Number(request.url!.slice(1));
+    response.writeHead(status, 'As asked', {
+      'x-method': request.method,
+      'set-cookie': ['a', 'b'],
+    });
+    if (status === 204) response.end();
+    else request.pipe(response);
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  onTestFinished(() => void server.close());
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+test('what comes back is a Response as from fetch', async () => {
+  const url = await serve();
+  const signal = AbortSignal.timeout(5_000);
+  const answer = await fetchDirectly(`${url}/404`, { method: 'PUT', body: 'text', signal });
+  expect([answer.status, answer.statusText, answer.ok]).toEqual([404, 'As asked', false]);
+  expect(answer.headers.get('x-method')).toBe('PUT');
+  expect(answer.headers.getSetCookie()).toEqual(['a', 'b']);
+  expect(await answer.text()).toBe('text');
+  expect((await fetchDirectly(`${url}/204`, { signal })).body).toBeNull();
+});
+
+test('a refused connection and an abort reject', async () => {
+  const signal = AbortSignal.timeout(5_000);
+  await expect(fetchDirectly('http://127.0.0.1:9/', { signal })).rejects.toMatchObject({
+    code: 'ECONNREFUSED',
+  });
+  const gone = fetchDirectly(`${await serve()}/200`, { signal: AbortSignal.abort() });
+  await expect(gone).rejects.toMatchObject({ name: 'AbortError' });
+});

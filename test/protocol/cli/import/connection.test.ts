@@ -1,0 +1,56 @@
+/** Answers find their questions, whatever else a server says between them. */
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { Connection } from '../../../../src/cli/import/zookeeper/connection.js';
+import { Frames } from '../../../../src/doors/zookeeper/jute/framing.js';
+import { GET_DATA, PING_XID } from '../../../../src/doors/zookeeper/jute/opcodes.js';
+import { Secret } from '../../../../src/types/secret.js';
+
+/** Without a user and a password. */
+const NOBODY = new Secret('');
+
+const TIMEOUT_MS = 60;
+
+function frame(...ints: readonly number[]): Buffer {
+  const bytes = Buffer.alloc(4 + ints.length * 4);
+  bytes.writeInt32BE(ints.length * 4);
+  for (const [i, int] of ints.entries()) bytes.writeInt32BE(int, 4 + i * 4);
+  return bytes;
+}
+
+/** Keeps a question until it has answered a ping that came later, as members of Rollcall may. */
+async function startServer(): Promise<string> {
+  const server = createServer((socket) => {
+    const frames = new Frames(1024);
+    const questions: number[] = [];
+    let isGreeted = false;
+    socket.on('data', (chunk) => {
+      frames.add(chunk);
+      for (let next = frames.next(); next !== undefined; next = frames.next()) {
+        const xid = Buffer.from(next).readInt32BE();
+        if (!isGreeted) socket.write(frame(0, TIMEOUT_MS, 0, 1, 0));
+        else if (xid !== PING_XID) questions.push(xid);
+        else {
+          socket.write(frame(PING_XID, 0, 0, 0));
+          for (const question of questions.splice(0)) socket.write(frame(question, 0, 0, 0, 4711));
+        }
+        isGreeted = true;
+      }
+    });
+    socket.on('error', () => {});
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  onTestFinished(() => void server.close());
+  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+test('a ping that is answered before an earlier question is not taken for its answer', async () => {
+  // The clock stands, so that a machine that is late does not make the server silent.
+  const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
+  onTestFinished(() => clock.mockRestore());
+  const connection = await Connection.open([await startServer()], NOBODY);
+  onTestFinished(() => connection.close());
+  const answer = await connection.ask(GET_DATA, (writer) => writer.text('/a'));
+  expect(answer.int()).toBe(4711);
+});

@@ -1,0 +1,152 @@
+/**
+ * Goal: what is imported stands as it stood, goes on counting where it had come to, and is completed by a second run,
+ * never repeated. Method: a cluster in this process, which is the live ZooKeeper as well, by its door.
+ */
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { type MovedNode, Tally } from '../../../../src/cli/import/lines.js';
+import { TreeWriter, ZooKeeperTree } from '../../../../src/cli/import/run.js';
+import { Connection } from '../../../../src/cli/import/zookeeper/connection.js';
+import type { Client } from '../../../../src/client/index.js';
+import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+import { Secret } from '../../../../src/types/secret.js';
+
+/** Without a user and a password. */
+const NOBODY = new Secret('');
+
+let cluster: TestCluster;
+let client: Client;
+
+beforeAll(async () => {
+  cluster = await startTestCluster({ members: 1, zookeeper: true });
+  client = cluster.connect();
+});
+afterAll(() => cluster.close());
+
+const READERS = [
+  { scheme: 'world', id: 'anyone', permissions: 1 },
+  { scheme: 'ip', id: '10.0.0.0/8', permissions: 31 },
+];
+
+function node(path: string, changes: Partial<MovedNode> = {}): MovedNode {
+  const plain = { kind: 'persistent', ttlMs: 0, acl: [], version: 0, createCount: 0 } as const;
+  return { path, data: Buffer.from(path), ...plain, ...changes };
+}
+
+/** The nonzero counters of `tally`. */
+function countsOf({ fates, ephemerals, leftOut }: Tally): Record<string, number> {
+  const counts = Object.entries({ ...fates, ephemerals, leftOut });
+  return Object.fromEntries(counts.filter(([, count]) => count > 0));
+}
+
+async function write(nodes: readonly MovedNode[], overwrite = false): Promise<Tally> {
+  const tally = new Tally();
+  const writer = new TreeWriter(client, { tally, overwrite });
+  for (const each of nodes) await writer.add(each);
+  await writer.end();
+  return tally;
+}
+
+/** 20 jobs, more than go into one transaction. */
+const queue = (top: string): MovedNode[] => [
+  node(top, { createCount: 1_000, version: 7 }),
+  ...Array.from({ length: 20 }, (_, i) =>
+    node(`${top}/job-${String(i + 300).padStart(10, '0')}`, { data: Buffer.alloc(20_000, i) }),
+  ),
+];
+
+test('the next sequential node sorts last, and versions go on', async () => {
+  expect(countsOf(await write(queue('/queue')))).toEqual({ created: 21 });
+  const { path } = await client.create('/queue/job-', '', { sequential: true });
+  expect(path).toBe('/queue/job-0000001000');
+  expect((await client.get('/queue'))?.stat.version).toBe(7);
+});
+
+test('a run that was cut off is completed by the next, and the one after that writes nothing', async () => {
+  const nodes = queue('/cut');
+  const tally = new Tally();
+  const cut = new TreeWriter(client, { tally, overwrite: false });
+  for (const each of nodes.slice(0, 18)) await cut.add(each);
+  const there = tally.fates.created;
+  expect(there).toBeGreaterThan(0);
+  expect(countsOf(await write(nodes))).toEqual({ created: 21 - there, there });
+  expect((await client.get('/cut'))?.stat.createCount).toBe(1_000);
+  const { revision } = await client.list('/');
+  expect(countsOf(await write(nodes))).toEqual({ there: 21 });
+  expect((await client.list('/')).revision).toBe(revision);
+});
+
+test('a list that lets nobody create comes into force behind the last child', async () => {
+  const nodes = [node('/listed', { acl: READERS }), node('/listed/a', { acl: READERS })];
+  expect(countsOf(await write(nodes))).toEqual({ created: 2 });
+  for (const { path } of nodes) expect((await client.acl(path))?.acl).toEqual(READERS);
+  expect(countsOf(await write(nodes))).toEqual({ there: 2 });
+  const more = [...nodes, node('/listed/b'), node('/beside')];
+  expect((await write(more)).describe()).toMatchInlineSnapshot(
+    `"1 node created, 2 there already, 1 left out"`,
+  );
+});
+
+test('what differs stays, unless it is to be replaced', async () => {
+  await write([node('/differs'), node('/differs/a')]);
+  const other = [node('/differs'), node('/differs/a', { data: null, version: 9 })];
+  expect((await write(other)).describe()).toMatchInlineSnapshot(
+    `"0 nodes created, 1 there already, 1 differ and stay (--overwrite replaces them)"`,
+  );
+  expect((await write(other, true)).describe()).toMatchInlineSnapshot(
+    `"0 nodes created, 1 replaced, 1 there already"`,
+  );
+  expect(await client.get('/differs/a')).toMatchObject({ isNull: true, stat: { version: 9 } });
+});
+
+test('what is missing above is made, for a part of a tree and for lines that were picked', async () => {
+  const picked = ['/deep/er/a', '/deep/er/b', '/deep/x/y/z', '/deep/er/c'].map((path) =>
+    node(path),
+  );
+  expect(countsOf(await write(picked))).toEqual({ created: 4 });
+  expect((await client.get('/deep/x/y'))?.data).toHaveLength(0);
+});
+
+async function* fromZooKeeper(top: string, tally: Tally): AsyncGenerator<MovedNode> {
+  const connection = await Connection.open([cluster.zookeeper], NOBODY);
+  try {
+    yield* new ZooKeeperTree(connection, tally).read(top);
+  } finally {
+    connection.close();
+  }
+}
+
+async function copy(from: string, to: string): Promise<Tally> {
+  const tally = new Tally();
+  const writer = new TreeWriter(client, { tally, overwrite: false });
+  for await (const each of fromZooKeeper(from, tally))
+    await writer.add({ ...each, path: to + each.path.slice(from.length) });
+  await writer.end();
+  return tally;
+}
+
+test('a live ZooKeeper is read with lists and counts, but for what belongs to sessions', async () => {
+  await write([node('/zk'), ...queue('/zk/queue'), node('/zk/secret', { acl: READERS })]);
+  await client.create('/zk/nobody', 'x', { acl: [{ ...READERS[1]!, permissions: 31 }] });
+  await using session = await client.session();
+  await session.create('/zk/held', '', { kind: 'ephemeral' });
+  expect((await copy('/zk', '/moved')).describe()).toMatchInlineSnapshot(
+    `"23 nodes created, 1 ephemeral, not copied, 1 left out"`,
+  );
+  const { path } = await client.create('/moved/queue/job-', '', { sequential: true });
+  expect(path).toBe('/moved/queue/job-0000001000');
+  expect((await client.acl('/moved/secret'))?.acl).toEqual(READERS);
+});
+
+test('a ZooKeeper that goes away is named, and nobody that is not one is waited for', async () => {
+  const other = await startTestCluster({ members: 1, zookeeper: true });
+  const connection = await Connection.open([other.zookeeper], NOBODY);
+  const reading = new ZooKeeperTree(connection, new Tally()).read('/');
+  await reading.next();
+  await other.close();
+  await expect(reading.next()).rejects.toThrow(other.zookeeper);
+  await expect(Connection.open([other.zookeeper], NOBODY)).rejects.toThrow('ECONNREFUSED');
+  await expect(Connection.open(cluster.endpoints, NOBODY)).rejects.toThrow(cluster.endpoints[0]);
+  await expect(copy('/no/such', '/x')).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[Exit: ZooKeeper has no node /no/such]`,
+  );
+});

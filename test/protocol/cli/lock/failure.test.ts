@@ -1,0 +1,109 @@
+/** Goal: whoever ignores "another holds it", as cron jobs on every machine do, misses no other failure. */
+import { expect, it, onTestFinished } from 'vitest';
+import {
+  checkName,
+  deniedIdentity,
+  HeldElsewhere,
+  lockFailure,
+} from '../../../../src/cli/commands/lock.js';
+import { CAUSES, describeFailure, Exit } from '../../../../src/cli/errors.js';
+import type { Client } from '../../../../src/client/index.js';
+import { startTestCluster } from '../../../../src/testing/index.js';
+import { ERROR_CODES, RollcallError } from '../../../../src/types/errors.js';
+import { errorWith, mentioning } from '../../../support/errors.js';
+
+const PATH = '/locks/nightly';
+const failure = (error: unknown) => describeFailure(lockFailure(error, PATH), 'r1:8655');
+
+/** What the command reports when the cluster denies `client` the lock. */
+async function denial(client: Client, path: string) {
+  const error = await client
+    .lock(path)
+    .acquire()
+    .catch((reason: unknown) => reason);
+  expect(error).toEqual(errorWith('DENIED'));
+  return describeFailure(lockFailure(error, path, await deniedIdentity(client, error, path)), '');
+}
+
+it('another holds it: 1, or the code that was asked for', () => {
+  expect(failure(new HeldElsewhere(1, 'held')).exitCode).toBe(1);
+  expect(failure(new HeldElsewhere(99, 'held')).exitCode).toBe(99);
+});
+
+it.each(ERROR_CODES)('%s does not end with 1', (code) => {
+  expect(failure(new RollcallError(code, 'because')).exitCode).toBeGreaterThan(1);
+});
+
+it.each([new Exit(1, 'no namespace'), new TypeError('a bug')])('%s does not either', (error) => {
+  expect(failure(error)).toMatchObject({ exitCode: 125, message: expect.stringMatching(/no|bug/) });
+});
+
+it('without a quorum it is 3, with the endpoints that do not answer', () => {
+  expect(failure(new RollcallError('NO_QUORUM', 'x')).exitCode).toBe(3);
+  expect(failure(new RollcallError('UNAVAILABLE', 'x')).message).toContain('r1:8655');
+});
+
+it('who lacks a grant is told those of the lock, not of a node that has another name each time', async () => {
+  await using cluster = await startTestCluster({ members: 1 });
+  const { access } = cluster.connect().admin;
+  const admin = cluster.connect({ token: await access.createToken('ann', { roles: ['admin'] }) });
+  const web = cluster.connect({ token: await access.createToken('web', { roles: ['caller'] }) });
+  await admin.admin.access.setMode('enforce', { acceptStrangersAsMembers: true });
+  expect(await denial(web, PATH)).toEqual({
+    exitCode: 125,
+    message: mentioning('token:web', PATH),
+    remedy: mentioning(
+      'rollcall access role locker "read /locks" "write /locks"',
+      'grant token:web',
+    ),
+  });
+  expect((await denial(web, PATH)).message).not.toContain('lock-');
+  expect((await denial(web, '/own/place')).remedy).toContain(
+    '"read /own/place" "write /own/place"',
+  );
+  expect(await denial(cluster.connect(), PATH)).toEqual({
+    exitCode: 125,
+    message: mentioning('ip:127.0.0.1', PATH),
+    remedy: CAUSES.showedNothing.remedy,
+  });
+});
+
+it('a lock denied by an access list keeps the original error and suggests no role', async () => {
+  await using cluster = await startTestCluster({ members: 1 });
+  const client = cluster.connect();
+  await client.create('/private', '', { acl: [{ scheme: 'world', id: 'anyone', permissions: 1 }] });
+  expect(await denial(client, '/private')).toEqual({
+    exitCode: 125,
+    message: mentioning('DENIED', '/private'),
+    remedy: expect.not.stringContaining('locker'),
+  });
+});
+
+it('who names another limit than the others is not sent to the help: it says itself what to do', async () => {
+  const cluster = await startTestCluster({ members: 1 });
+  onTestFinished(() => cluster.close());
+  const client = cluster.connect();
+  await client.semaphore(PATH, { limit: 2 }).acquire();
+  const refused = await client
+    .lock(PATH)
+    .acquire()
+    .catch((error) => error);
+  expect(failure(refused)).toMatchObject({ exitCode: 2, remedy: '' });
+  expect(refused).toMatchObject({ code: 'INVALID_ARGUMENT', reason: 'LIMIT_MISMATCH' });
+  expect(failure(refused).message).toBe(refused.message);
+  const invalid = await client
+    .lock(PATH)
+    .acquire({ timeoutMs: -1 })
+    .catch((error) => error);
+  expect(failure(invalid)).toMatchObject({ exitCode: 2, remedy: mentioning('--help') });
+});
+
+it('-n 3, which means a limit elsewhere, is refused with what to write', () => {
+  const check = (path: string, nonblock?: true) => () =>
+    checkName({ path, flags: { conflictExitCode: 1, ...(nonblock && { nonblock }) } });
+  expect(check('/locks/3', true)).toThrowErrorMatchingInlineSnapshot(
+    `[Exit: -n 3: -n means "fail at once if another holds it"]`,
+  );
+  for (const name of ['/locks/render', '/shards/3']) expect(check(name, true)).not.toThrow();
+  expect(check('/locks/3')).not.toThrow();
+});

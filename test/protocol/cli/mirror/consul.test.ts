@@ -1,0 +1,38 @@
+/** What Consul says of an instance is read as its users mean it. */
+import { expect, test } from 'vitest';
+import { ConsulSource, consulInstance } from '../../../../src/cli/mirror/consul-source.js';
+import { httpServer } from '../../../support/cli/check/servers.js';
+
+const NODE = { Node: 'n1', Address: '10.0.0.1' };
+const SERVICE = { ID: 'web/1', Service: 'web', Address: '', Port: 8080 };
+
+test('an instance without an address of its own is at that of its node', () => {
+  const found = consulInstance({ Node: NODE, Service: { ...SERVICE, Tags: null }, Checks: null });
+  expect(found).toMatchObject({
+    ...{ service: 'web', id: 'web%2F1@n1', address: '10.0.0.1', port: 8080 },
+    ...{ state: 'UP', weight: 100, zone: '' },
+  });
+});
+
+test('tags, weight and zone come along, and a critical check of its node counts, too', () => {
+  const more = { Tags: ['version=2', 'canary'], Meta: { zone: 'a' }, Weights: { Passing: 3 } };
+  const Checks = [{ Status: 'passing' }, { Status: 'critical' }];
+  const found = consulInstance({ Node: NODE, Service: { ...SERVICE, ...more }, Checks });
+  expect(found).toMatchObject({
+    ...{ state: 'DOWN', weight: 300, zone: 'a' },
+    tags: { version: '2', canary: '', zone: 'a' },
+  });
+});
+
+test('an answer that does not end is given up', async () => {
+  const more = Buffer.alloc(1024 * 1024, ' ');
+  const port = await httpServer((_, response) => {
+    const say = (): unknown => response.write(more, (error) => !error && say());
+    say();
+  });
+  const source = new ConsulSource(`127.0.0.1:${port}`, '');
+  const lists = source.follow(new AbortController().signal);
+  await expect(lists.next()).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[Error: its answer does not end]`,
+  );
+});

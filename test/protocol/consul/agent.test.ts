@@ -1,0 +1,172 @@
+/** Goal: programs that register at Consul's agent are on the roll for as long as they say that they live. Method: their recorded requests. */
+import { execFileSync } from 'node:child_process';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { mentioning } from '../../support/errors.js';
+import { ConsulHarness } from '../../support/doors/consul/asking.js';
+
+/** Members keep servers that fall silent together with others: only the one that a test is about may. */
+const LASTING = '600s';
+
+let consul: ConsulHarness;
+beforeAll(async () => {
+  consul = await ConsulHarness.start();
+});
+afterAll(() => consul.stop());
+
+const put = (path: string, body?: object) =>
+  consul.ask(path, { method: 'PUT', ...(body && { body: JSON.stringify(body) }) });
+const register = (body: object) => put('/v1/agent/service/register', body);
+const instancesOf = async (service: string) => (await consul.roll.instances(service)).instances;
+const service = async (name: string) => (await consul.ask(`/v1/health/service/${name}`)).body;
+
+test('what is registered comes back as it was sent, and the roll has it for all others', async () => {
+  const sent = {
+    ...{ ID: 'web/1', Name: 'web', Port: 8080, Address: '10.0.0.5', Meta: { owner: 'ann' } },
+    ...{ Tags: ['urlprefix-/a', 'version=2', 'urlprefix-/a'], Weights: { Passing: 10 } },
+    Check: { TTL: LASTING, Status: 'passing', Notes: null },
+  };
+  expect((await register(sent)).status).toBe(200);
+  expect(await service('web')).toMatchObject([
+    {
+      Service: {
+        ...{ ID: 'web/1', Service: 'web', Address: '10.0.0.5', Port: 8080 },
+        ...{ Tags: sent.Tags, Meta: { owner: 'ann' }, Weights: { Passing: 1_000 } },
+      },
+      Checks: [{ CheckID: 'service:web/1', Status: 'passing' }],
+    },
+  ]);
+  expect(await instancesOf('web')).toMatchObject([
+    { address: '10.0.0.5', weight: 1_000, state: 'UP', tags: { version: '2', owner: 'ann' } },
+  ]);
+  expect(Object.keys((await consul.ask('/v1/agent/services')).body)).toEqual(['web/1']);
+});
+
+test.each([{ TTL: '20s', Status: 'passing' }, undefined])(
+  'who registers the same again, as registrators do, wakes nobody: %j',
+  async (Check) => {
+    const name = Check ? 'again-checked' : 'again';
+    const body = { Name: name, ID: 'a/b', Port: 1, ...(Check && { Check }) };
+    await register(body);
+    const { index } = await consul.ask(`/v1/health/service/${name}`);
+    await register(body);
+    expect((await consul.ask(`/v1/health/service/${name}`)).index).toBe(index);
+    await put('/v1/agent/service/deregister/a%2Fb');
+    expect(await service(name)).toEqual([]);
+  },
+);
+
+test('who registers on the machine of a member and names no address is found there by others, too', async () => {
+  const spread = await ConsulHarness.start({ clientAddress: '10.0.0.9:8655' });
+  onTestFinished(() => spread.stop());
+  for (const [Name, more] of Object.entries({ plain: {}, checked: { Check: { TTL: '20s' } } })) {
+    const body = JSON.stringify({ Name, Port: 1, ...more });
+    await spread.ask('/v1/agent/service/register', { method: 'PUT', body });
+    const [found] = (await spread.ask(`/v1/health/service/${Name}`)).body;
+    expect(found.Service.Address).toBe('10.0.0.9');
+  }
+});
+
+test('who says that he can take ten times as much is called ten times as often as one who says nothing', async () => {
+  await register({ Name: 'weighed', ID: 'a', Port: 1 });
+  await register({ Name: 'weighed', ID: 'b', Port: 2, Weights: { Passing: 10, Warning: 1 } });
+  const [a, b] = (await service('weighed')).map(
+    (each: { Service: { Weights: { Passing: number } } }) => each.Service.Weights.Passing,
+  );
+  expect(b / a).toBe(10);
+});
+
+test('who registers again stays as well as he was, and in maintenance, as in Consul', async () => {
+  const body = { Name: 'repeats', Port: 1, Check: { TTL: LASTING } };
+  const status = async () => (await service('repeats'))[0].Checks[0].Status;
+  await register(body);
+  await put('/v1/agent/check/pass/service:repeats');
+  await register(body);
+  expect(await status()).toBe('passing');
+  await put('/v1/agent/service/maintenance/repeats?enable=true&reason=disk');
+  await register(body);
+  await put('/v1/agent/check/pass/service:repeats');
+  expect((await service('repeats'))[0].Checks[0]).toMatchObject({ Output: 'DOWN: disk' });
+});
+
+test('names of fields in small letters do as well, and a check begins critical', async () => {
+  await register({ name: 'small', id: 'a', port: 1, check: { ttl: LASTING }, tags: null });
+  const status = async () => (await service('small'))[0].Checks[0].Status;
+  expect(await status()).toBe('critical');
+  expect((await put('/v1/agent/check/pass/service%3Aa')).status).toBe(200);
+  expect(await status()).toBe('passing');
+  await put('/v1/agent/check/update/service:a', { Status: 'critical', Output: 'no disk' });
+  expect(await status()).toBe('critical');
+  await put('/v1/agent/check/warn/service:a');
+  expect(await status()).toBe('passing');
+});
+
+test('who was silent for too long is gone, and back as soon as he says that he lives', async () => {
+  await register({ Name: 'silent', Port: 1, Check: { TTL: '2s', Status: 'passing' } });
+  await vi.waitFor(async () => expect(await service('silent')).toEqual([]), 15_000);
+  expect((await put('/v1/agent/check/pass/service:silent')).status).toBe(200);
+  expect(await service('silent')).toMatchObject([{ Checks: [{ Status: 'passing' }] }]);
+  await put('/v1/agent/service/deregister/silent');
+  expect((await put('/v1/agent/check/pass/service:silent')).status).toBe(500);
+});
+
+test('a service without a check stays until it is deregistered, and deregistering it again is no error', async () => {
+  await register({ Name: 'plain', Port: 1 });
+  expect(await instancesOf('plain')).toMatchObject([{ state: 'UP' }]);
+  for (let i = 0; i < 2; i++)
+    expect((await put('/v1/agent/service/deregister/plain')).status).toBe(200);
+  expect(await instancesOf('plain')).toEqual([]);
+});
+
+test.each([{ TTL: '20s', Status: 'passing' }, undefined])(
+  'in maintenance nobody is sent there, though it says that it lives: %j',
+  async (Check) => {
+    await register({ Name: 'kept-away', Port: 1, ...(Check && { Check }) });
+    const path = '/v1/agent/service/maintenance/kept-away';
+    expect((await put(`${path}?enable=true&reason=disk`)).status).toBe(200);
+    if (Check) await put('/v1/agent/check/pass/service:kept-away');
+    const [check] = (await service('kept-away'))[0].Checks;
+    expect(check).toMatchObject({ Status: 'critical', Output: 'DOWN: disk' });
+    await put(`${path}?enable=false`);
+    expect((await service('kept-away'))[0].Checks[0].Status).toBe('passing');
+    await put('/v1/agent/service/deregister/kept-away');
+  },
+);
+
+test.each([
+  [
+    { Name: 'a', Port: 1, Check: { HTTP: 'http://10.0.0.1/', Interval: '10s' } },
+    ['--consul-checks'],
+  ],
+  [{ Name: 'a', Port: 1, Check: { GRPC: '10.0.0.1:1' } }, ['GRPC']],
+  [{ Name: 'a' }, ['Port']],
+  [{ Name: 'a/b', Port: 1 }, ['/']],
+  [{ Name: 'a', Port: 1, Tags: 'x' }, ['Tags']],
+  [{ Name: 'a', Port: 1, Check: { TTL: 'soon' } }, ['TTL', 'soon']],
+  [[], ['JSON']],
+])('%j is refused', async (body, mentions) => {
+  const { status, body: said } = await register(body);
+  expect([status, said]).toEqual([400, mentioning(...mentions)]);
+});
+
+test('a page of a web site may register nothing', async () => {
+  const headers = { origin: 'https://example.org' };
+  const body = JSON.stringify({ Name: 'page', Port: 1 });
+  const path = '/v1/agent/service/register';
+  expect((await consul.ask(path, { method: 'PUT', headers, body })).status).toBe(403);
+});
+
+test('a caller whose connection is gone before it is accepted has no address, and owns no instance of others', async () => {
+  const own = await ConsulHarness.start();
+  onTestFinished(() => own.stop());
+  await own.roll.register('of-the-sdk', { address: '10.0.0.7', port: 1 });
+  const counted = vi.spyOn(own.harness.member.metrics, 'request');
+  const request = 'PUT /v1/agent/maintenance?enable=true HTTP/1.1\r\nhost: localhost\r\n\r\n';
+  const hasty = `const socket = require('node:net').connect(${new URL(own.base).port}, '127.0.0.1');
+    socket.write(${JSON.stringify(request)}, () => socket.resetAndDestroy());`;
+  // The member shares this process, so it accepts nothing until the caller has ended.
+  execFileSync(process.execPath, ['--eval', hasty]);
+  const codes = () =>
+    counted.mock.calls.filter(([name]) => name.includes('maintenance')).map(([, code]) => code);
+  await expect.poll(codes).toEqual(['OK']);
+  expect((await own.roll.instances('of-the-sdk')).instances).toMatchObject([{ state: 'UP' }]);
+});

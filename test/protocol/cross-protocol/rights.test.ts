@@ -1,0 +1,126 @@
+/**
+ * Everybody tries everything, through both doors of a member that enforces its rules.
+ *
+ * Goal: what docs/access.md says of roles and grants is so, cell by cell (`rights/table.ts`).
+ * Method: one member, a token and a ZooKeeper user for each grant, and one attempt of each kind by each of them.
+ */
+import { createHash } from 'node:crypto';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { Client } from '../../../src/client/index.js';
+import { NO_AUTH } from '../../../src/doors/zookeeper/jute/codes.js';
+import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { isRollcallError } from '../../../src/types/errors.js';
+import { PATIENCE_MS } from '../../support/patience.js';
+import { BY_SDK } from '../../support/doors/rights/operations.js';
+import { EXPECTED, GRANTS, type Grant } from '../../support/doors/rights/table.js';
+import { BY_ZOOKEEPER } from '../../support/doors/rights/zookeeper.js';
+import { auth, Talk } from '../../support/doors/zookeeper/talk.js';
+
+const BUILT_IN: readonly Grant[] = ['admin', 'operator', 'service', 'caller'];
+const AT = { address: '10.0.0.1', port: 80 };
+
+let cluster: TestCluster;
+let other: Client;
+const clients = new Map<Grant, Client>();
+
+beforeAll(async () => {
+  cluster = await startTestCluster({ members: 1, zookeeper: true });
+  const founder = cluster.connect();
+  const { access } = founder.admin;
+  const token = await access.createToken('other', { roles: ['admin'] });
+  other = cluster.connect({ token, timeoutMs: PATIENCE_MS });
+  await Promise.all(
+    GRANTS.map(async (grant) => clients.set(grant, await clientWith(grant, founder))),
+  );
+  await makeNodes();
+  await other.admin.access.setMode('enforce');
+}, 60_000);
+afterAll(() => cluster.close());
+
+async function clientWith(grant: Grant, { admin: { access } }: Client): Promise<Client> {
+  // Sent away each time, he would wait longer and longer before he comes again.
+  if (grant === 'stranger') return cluster.connect({ retry: { initialMs: 5, maxMs: 5 } });
+  const name = nameOf(grant);
+  if (!BUILT_IN.includes(grant)) await access.setRole(name, [grant]);
+  const hash = createHash('sha1').update(`${name}:secret`).digest('base64');
+  await access.setRoles(`digest:${name}:${hash}`, [name]);
+  const token = await access.createToken(name, { roles: [name] });
+  return cluster.connect({ token, timeoutMs: PATIENCE_MS });
+}
+
+async function makeNodes(): Promise<void> {
+  await other.create('/config/limits', '1', { parents: true });
+  await other.create('/config/quiet');
+  await other.create('/config/closed', '', {
+    acl: [{ scheme: 'digest', id: 'nobody:x', permissions: 31 }],
+  });
+  for (const name of GRANTS.map(nameOf)) {
+    await other.create(`/config/${name}-for-zk`);
+    await other.register('web', AT, { id: `${name}-for-zk`, static: true });
+  }
+  for (const service of ['web', 'db']) {
+    await other.register(service, AT, { id: 'a', static: true });
+    await other.admin.drain(service, 'b');
+  }
+  await other.admin.setQuota('/config', { nodesMax: 10_000 });
+  await other.admin.setQuota('/', { nodesMax: 1_000_000 });
+}
+
+function nameOf(grant: Grant): string {
+  return grant.replaceAll(/[ /]+/g, '-');
+}
+
+const rows = EXPECTED.trim()
+  .split('\n')
+  .map((line) => line.split('|').slice(1, -1))
+  .map(([what = '', ...cells]) => [what.trim(), cells.map((cell) => cell.trim())] as const);
+
+/** As in the table. */
+async function cellOf(what: string, grant: Grant): Promise<string> {
+  const attempt = BY_SDK[what];
+  if (attempt === undefined) return byZooKeeper(what, grant);
+  try {
+    const found = await attempt({ client: clients.get(grant)!, other, name: nameOf(grant) });
+    return typeof found === 'string' && /^(all|web|none|\/config)$/.test(found) ? found : 'x';
+  } catch (error) {
+    if (isRollcallError(error, 'DENIED')) return '';
+    throw new Error(`${what}, with ${grant}`, { cause: error });
+  }
+}
+
+let calm: Promise<void> | undefined;
+
+/** After a change of the rules whoever has not said who he is is sent away once. He may come again. */
+async function becomeCalm(): Promise<void> {
+  const stranger = await Talk.begin(cluster.members[0]!.zookeeper);
+  await other.admin.access.setMode('enforce');
+  await stranger.ended();
+}
+
+async function byZooKeeper(what: string, grant: Grant): Promise<string> {
+  calm ??= becomeCalm();
+  await calm;
+  const name = nameOf(grant);
+  const talk = await Talk.begin(cluster.members[0]!.zookeeper);
+  try {
+    if (grant !== 'stranger') await talk.do(...auth('digest', `${name}:secret`));
+    const code = await BY_ZOOKEEPER[what]!(talk, name);
+    if (code !== 0 && code !== NO_AUTH) throw new Error(`${what}, with ${grant}: ${code}`);
+    return code === 0 ? 'x' : '';
+  } finally {
+    talk.close();
+  }
+}
+
+test('the table names everybody, and everything that is tried', () => {
+  expect(rows[0]![1]).toEqual(GRANTS);
+  const tried = [...Object.keys(BY_SDK), ...Object.keys(BY_ZOOKEEPER)];
+  expect(rows.slice(1).map(([what]) => what)).toEqual(tried);
+});
+
+test.each(rows.slice(1))('%s: whoever may does, and nobody else', async (what, expected) => {
+  const found = await Promise.all(GRANTS.map((grant) => cellOf(what, grant)));
+  const named = (cells: readonly string[]) =>
+    Object.fromEntries(GRANTS.map((grant, i) => [grant, cells[i]]));
+  expect(named(found)).toEqual(named(expected));
+});

@@ -1,0 +1,246 @@
+/**
+ * Goal: one port for clients with TLS and without, until plain text is closed; who a certificate names is known to access
+ * lists, and whoever is not believed hears why. Method: a real member, its doors opened again with certificates.
+ */
+
+import { X509Certificate } from 'node:crypto';
+import { connect as connectPlain } from 'node:net';
+import { connect as connectTls, type TLSSocket } from 'node:tls';
+import { Client, credentials, status } from '@grpc/grpc-js';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { connect, type TlsOptions } from '../../../src/client/index.js';
+import { openGrpcDoor } from '../../../src/doors/grpc/server.js';
+import { openHttpDoor } from '../../../src/doors/http/server.js';
+import { NO_AUTH } from '../../../src/doors/zookeeper/jute/codes.js';
+import { openZooKeeperDoor } from '../../../src/doors/zookeeper/server.js';
+import { services } from '../../../src/rpc/definitions.js';
+import type { DoorOpener } from '../../../src/server/door.js';
+import { systemTime } from '../../../src/time/system.js';
+import type { TlsMode } from '../../../src/trust/acceptor.js';
+import { PERMISSIONS_ALL } from '../../../src/types/node.js';
+import { mint, mintAuthority, mintClientOf, type Pair } from '../../support/credentials.js';
+import { errorWith } from '../../support/errors.js';
+import { redact } from '../../support/redact.js';
+import { TestSource } from '../../support/transport/support.js';
+import { callOn, Harness } from '../../support/doors/grpc/harness.js';
+import { create, get, Talk } from '../../support/doors/zookeeper/talk.js';
+
+let member: Harness;
+let ca: Pair;
+let own: Pair;
+const logged: { readonly event?: string; readonly problem?: string }[] = [];
+const note = (fields: object): void => void logged.push(fields);
+const logger = { debug() {}, info() {}, warn: note, error: note };
+
+beforeAll(async () => {
+  member = await Harness.start();
+  ca = await mintAuthority('demo', 2);
+  own = await mint(ca, 'a', { hosts: ['localhost', '127.0.0.1'] });
+});
+afterAll(() => member.stop());
+
+async function open(opener: DoorOpener, mode: TlsMode) {
+  const { service, metrics } = member.member;
+  const source = new TestSource(own, ca.cert);
+  const door = await opener({
+    ...{ service, metrics, registry: metrics.registry, logger, listen: '127.0.0.1:0' },
+    time: systemTime,
+    tls: { source, mode, cluster: 'demo' },
+  });
+  onTestFinished(() => door.close(0));
+  return { source, address: door.address };
+}
+
+function client(endpoint: string, tls: TlsOptions | false) {
+  const made = connect(endpoint, { tls, learnMembers: false, failFast: true });
+  onTestFinished(() => made.close());
+  return made;
+}
+
+const validTo = ({ cert }: Pair): string => new X509Certificate(cert).validTo;
+
+/** The reason in the first `client.refused` log entry. */
+const loggedRefusal = (): string =>
+  logged.find(({ event }) => event === 'client.refused')!.problem!;
+
+const shown = ({ cert, key }: Pair): TlsOptions => ({ ca: ca.cert, certificate: cert, key });
+
+describe('the port for clients', () => {
+  test.each(['accept', 'prefer'] as const)('serves both, with --tls %s', async (mode) => {
+    const { address } = await open(openGrpcDoor, mode);
+    for (const tls of [false, { ca: ca.cert }] as const)
+      expect((await client(address, tls).status()).name).toBe('a');
+  });
+
+  test('says that it speaks TLS only, once it does', async () => {
+    const { address } = await open(openGrpcDoor, 'require');
+    expect(await client(address, { ca: ca.cert }).get('/')).toBeDefined();
+    const plain = client(address, false);
+    await expect(plain.get('/')).rejects.toThrow(
+      errorWith('UNAUTHENTICATED', 'TLS', 'ROLLCALL_CA'),
+    );
+    await expect(plain.status()).rejects.toThrow(
+      errorWith('UNAUTHENTICATED', 'TLS', 'ROLLCALL_CA'),
+    );
+  });
+
+  test('knows by their certificates whom access lists name', async () => {
+    const { address } = await open(openGrpcDoor, 'require');
+    const web = client(address, shown(await mintClientOf(ca, 'web')));
+    const shop = client(address, shown(await mintClientOf(ca, 'shop')));
+    const nobody = client(address, { ca: ca.cert });
+    for (const id of ['cert:web', 'x509:CN=web,O=demo']) {
+      const [scheme, name] = id.split(/:(.*)/s) as [string, string];
+      const path = `/of-${scheme}`;
+      await web.create(path, 'x', { acl: [{ scheme, id: name, permissions: PERMISSIONS_ALL }] });
+      expect(String((await web.get(path))!.data)).toBe('x');
+      await expect(shop.get(path)).rejects.toMatchObject({ code: 'DENIED' });
+      await expect(nobody.get(path)).rejects.toMatchObject({ code: 'DENIED' });
+    }
+  });
+
+  test('tells apart whose unary calls come from one address', async () => {
+    const { address } = await open(openGrpcDoor, 'require');
+    const web = await mintClientOf(ca, 'web');
+    const acl = [{ scheme: 'cert', id: 'web', permissions: PERMISSIONS_ALL }];
+    await client(address, shown(web)).create('/unary', 'x', { acl });
+    const ask = (by?: Pair) => {
+      const pem = (text: string | undefined) => (text === undefined ? null : Buffer.from(text));
+      const terms = credentials.createSsl(Buffer.from(ca.cert), pem(by?.key), pem(by?.cert));
+      const caller = new Client(`localhost:${address.split(':')[1]}`, terms);
+      onTestFinished(() => caller.close());
+      return callOn(caller, services.Tree.Get, { path: '/unary' });
+    };
+    await expect(ask()).rejects.toMatchObject({ code: status.PERMISSION_DENIED });
+    expect((await ask(web)).node?.data.toString()).toBe('x');
+    await expect(ask()).rejects.toMatchObject({ code: status.PERMISSION_DENIED });
+  });
+
+  test.each<[string, () => Promise<Pair>]>([
+    ['ended', () => mintClientOf(ca, 'web', { days: -0.01 })],
+    ['is of another CA', async () => mintClientOf(await mintAuthority('demo', 1), 'web')],
+  ])('tells a client why, when its certificate %s', async (_, minted) => {
+    const { address } = await open(openGrpcDoor, 'accept');
+    const pair = await minted();
+    logged.length = 0;
+    const refused = client(address, shown(pair));
+    for (const ask of [() => refused.get('/'), () => refused.status()]) {
+      const call = ask();
+      await expect(call).rejects.toMatchObject({ code: 'UNAUTHENTICATED', outcome: 'not-applied' });
+      await expect(call).rejects.toThrow(loggedRefusal());
+    }
+    expect(redact(loggedRefusal(), { validTo: validTo(pair) })).toMatchSnapshot();
+  });
+
+  test('gives no name of this cluster to a client of another one', async () => {
+    const { address } = await open(openGrpcDoor, 'require');
+    const other = client(address, shown(await mintClientOf(ca, 'web', { cluster: 'other' })));
+    const acl = [{ scheme: 'cert', id: 'web', permissions: PERMISSIONS_ALL }];
+    await other.create('/for-web-of-demo', 'x', { acl });
+    await expect(other.get('/for-web-of-demo')).rejects.toMatchObject({ code: 'DENIED' });
+  });
+
+  test('counts and measures connections with TLS as all others, and knows their addresses', async () => {
+    const { connections } = member.member.service;
+    await expect.poll(() => connections.current).toBe(0);
+    const { sent } = connections.traffic();
+    const { address } = await open(openGrpcDoor, 'require');
+    const secure = client(address, { ca: ca.cert });
+    const acl = [{ scheme: 'ip', id: '127.0.0.1', permissions: PERMISSIONS_ALL }];
+    await secure.create('/of-this-machine', 'x'.repeat(10_000), { acl });
+    expect((await secure.get('/of-this-machine'))!.data).toHaveLength(10_000);
+    expect(connections.current).toBe(1);
+    expect(connections.traffic().sent - sent).toBeGreaterThan(10_000);
+    await secure.close();
+    await expect.poll(() => connections.current).toBe(0);
+  });
+
+  test('takes new files for new connections, and leaves the others alone', async () => {
+    const { address, source } = await open(openGrpcDoor, 'require');
+    const living = client(address, { ca: ca.cert });
+    const session = await living.session();
+    const before = await certificateAt(address);
+    source.replace(await mint(ca, 'a'), ca.cert);
+    expect(await certificateAt(address)).not.toBe(before);
+    expect(session.state).toBe('CONNECTED');
+    await session.create('/after-the-renewal', 'x', { kind: 'ephemeral' });
+    expect(living.state).toBe('READY');
+  });
+});
+
+async function certificateAt(address: string): Promise<string> {
+  const socket = await encrypted(address, { ALPNProtocols: ['h2'] });
+  const { fingerprint256 } = socket.getPeerCertificate();
+  socket.destroy();
+  return fingerprint256;
+}
+
+function encrypted(address: string, options: object = {}): Promise<TLSSocket> {
+  const [host, port] = address.split(':');
+  return new Promise((resolve, reject) => {
+    const terms = { host: host!, port: Number(port), ca: ca.cert, ...options };
+    const socket = connectTls(terms, () => resolve(socket)).once('error', reject);
+  });
+}
+
+describe('the port for metrics and health', () => {
+  const lineOf = (text: string, name: string) => text.match(new RegExp(`^${name} .*`, 'm'))?.[0];
+
+  async function ask(address: string, path: string, isEncrypted: boolean): Promise<string> {
+    const [host, port] = address.split(':');
+    const socket = isEncrypted ? await encrypted(address) : connectPlain(Number(port), host);
+    socket.write(`GET ${path} HTTP/1.1\r\nHost: member\r\nConnection: close\r\n\r\n`);
+    let answer = '';
+    for await (const part of socket) answer += part;
+    return answer;
+  }
+
+  test('answers probes in plain text always, and all else as clients are answered', async () => {
+    const { address } = await open(openHttpDoor, 'require');
+    for (const path of ['/livez', '/readyz']) {
+      expect(await ask(address, path, false)).toMatch(/^HTTP\/1\.1 200 /);
+      expect(await ask(address, path, true)).toMatch(/^HTTP\/1\.1 200 /);
+    }
+    expect(await ask(address, '/metrics', false)).toMatch(/^HTTP\/1\.1 403 .*ROLLCALL_CA/s);
+    expect(await ask(address, '/metrics', true)).toMatch(/^HTTP\/1\.1 200 .*rollcall_/s);
+  });
+
+  test('counts who comes without TLS, probes apart', async () => {
+    const { address } = await open(openHttpDoor, 'accept');
+    const plaintext = async () => {
+      const text = await member.member.metrics.registry.metrics();
+      return lineOf(text, 'rollcall_door_plaintext_opened_total{door="http"}');
+    };
+    const before = Number((await plaintext())?.split(' ')[1] ?? 0);
+    await ask(address, '/livez', false);
+    await ask(address, '/metrics', true);
+    expect(Number((await plaintext())?.split(' ')[1] ?? 0)).toBe(before);
+    await ask(address, '/metrics', false);
+    expect(Number((await plaintext())?.split(' ')[1])).toBe(before + 1);
+  });
+});
+
+describe("the port for ZooKeeper's clients", () => {
+  test('speaks TLS 1.2 and plain text, and knows its clients by their certificates', async () => {
+    const { address } = await open(openZooKeeperDoor, 'accept');
+    const { cert, key } = await mintClientOf(ca, 'web');
+    const socket = await encrypted(address, { cert, key, maxVersion: 'TLSv1.2' });
+    const web = new Talk(socket);
+    await web.greet({});
+    const acl = [{ permissions: PERMISSIONS_ALL, scheme: 'x509', id: 'CN=web,O=demo' }];
+    expect((await web.do(...create('/zk-of-web', 'x', 0, acl))).code).toBe(0);
+    expect((await web.do(...get('/zk-of-web'))).code).toBe(0);
+    const plain = await Talk.begin(address);
+    expect((await plain.do(...get('/zk-of-web'))).code).toBe(NO_AUTH);
+  });
+
+  test('closes a connection whose certificate is not believed, and says why in the log', async () => {
+    const { address } = await open(openZooKeeperDoor, 'accept');
+    const expired = await mintClientOf(ca, 'late', { days: -0.01 });
+    const { cert, key } = expired;
+    logged.length = 0;
+    const talk = new Talk(await encrypted(address, { cert, key }));
+    await expect(talk.greet({})).rejects.toThrow(/ended/);
+    expect(loggedRefusal()).toContain(validTo(expired));
+  });
+});

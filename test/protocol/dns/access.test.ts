@@ -1,0 +1,54 @@
+/** Goal: whoever may not read a service learns nothing of it by its name, and a network that was given the role goes on. */
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import { openDnsDoor } from '../../../src/doors/dns/server.js';
+import { Harness } from '../../support/doors/grpc/harness.js';
+import { askAt } from '../../support/doors/dns/ask.js';
+
+let harness: Harness;
+let roll: ReturnType<typeof connect>;
+let ask: ReturnType<typeof askAt>;
+beforeAll(async () => {
+  harness = await Harness.start({ further: [openDnsDoor] });
+  const founder = connect(harness.address);
+  const token = await founder.admin.access.createToken('ann', { roles: ['admin'] });
+  await founder.close();
+  roll = connect(harness.address, { token });
+  await roll.register('web', { port: 80, address: '10.0.0.1' }, { static: true });
+  await roll.register('db', { port: 80, address: '10.0.0.2' }, { static: true });
+  ask = askAt(harness.member.doors[1]!.address);
+});
+afterAll(async () => {
+  await roll.close();
+  await harness.stop();
+});
+
+const codesOf = (...names: string[]) =>
+  Promise.all(names.map(async (name) => (await ask(`${name}.rollcall.internal`, 'A')).rcode));
+
+async function reported(): Promise<number> {
+  const text = await harness.member.metrics.registry.metrics();
+  return Number(/^rollcall_access_lacks_total\{result="reported"\} (\d+)/m.exec(text)?.[1] ?? 0);
+}
+
+test('rules that are tried out refuse nobody, and say whom they would refuse', async () => {
+  const before = await reported();
+  await roll.admin.access.setMode('report');
+  expect(await codesOf('web', 'nobody')).toEqual(['NOERROR', 'NXDOMAIN']);
+  expect(await reported()).toBeGreaterThan(before);
+});
+
+test('where rules are enforced a network needs a role, and has what the role gives it', async () => {
+  const { access } = roll.admin;
+  await access.setMode('enforce', { acceptStrangersAsMembers: true });
+  expect(await codesOf('web', 'db', 'nobody')).toEqual(['REFUSED', 'REFUSED', 'REFUSED']);
+  await access.setRole('proxies', ['read web']);
+  await access.setRoles('ip:127.0.0.0/8', ['proxies']);
+  expect(await codesOf('web', 'db', 'nobody')).toEqual(['NOERROR', 'REFUSED', 'REFUSED']);
+  await access.remove('holder', 'ip:127.0.0.0/8');
+  expect(await codesOf('web')).toEqual(['REFUSED']);
+  await access.setRoles('anonymous', ['proxies']);
+  expect(await codesOf('web', 'db')).toEqual(['NOERROR', 'REFUSED']);
+  await access.remove('holder', 'anonymous');
+  expect(await codesOf('web')).toEqual(['REFUSED']);
+});

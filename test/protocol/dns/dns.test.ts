@@ -1,0 +1,92 @@
+/** Goal: whoever asks a member for the name of a service is told who is there now, over UDP and TCP alike. */
+import { once } from 'node:events';
+import { connect as dial } from 'node:net';
+import { type Answer, type Packet, type RecordType, streamDecode, streamEncode } from 'dns-packet';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import { openDnsDoor } from '../../../src/doors/dns/server.js';
+import { Harness } from '../../support/doors/grpc/harness.js';
+import { askAt, question } from '../../support/doors/dns/ask.js';
+
+let harness: Harness;
+let roll: ReturnType<typeof connect>;
+let port: number;
+let ask: ReturnType<typeof askAt>;
+beforeAll(async () => {
+  const choices = { namespace: undefined, zone: 'Example.Internal', ttl: '3s' };
+  harness = await Harness.start({
+    further: [(context) => openDnsDoor({ ...context, choices, beside: ['dns', 'consul'] })],
+  });
+  roll = connect(harness.address);
+  const { address } = harness.member.doors[1]!;
+  port = Number(address.split(':')[1]);
+  ask = askAt(address);
+});
+afterAll(async () => {
+  await roll.close();
+  await harness.stop();
+});
+
+const dataOf = ({ answers }: Packet) =>
+  answers!.map((answer) => (answer as { data: unknown }).data);
+
+test('who joins and leaves is told from the next question on', async () => {
+  expect(await ask('web.example.internal', 'A')).toMatchObject({
+    rcode: 'NXDOMAIN',
+    authorities: [{ type: 'SOA', name: 'example.internal', data: { minimum: 3 } }],
+  });
+  const a = await roll.register('web', { port: 81, address: '10.0.0.1' });
+  const b = await roll.register('web', { port: 82, address: '10.0.0.2', weight: 50 });
+  const told = await ask('_web._tcp.example.internal', 'SRV');
+  expect(dataOf(told)).toMatchObject([
+    { port: 81, weight: 25_600, target: '0a000001.addr.example.internal' },
+    { port: 82, weight: 12_800, target: '0a000002.addr.example.internal' },
+  ]);
+  expect(told.answers!.map((answer: Answer) => (answer as { ttl: number }).ttl)).toEqual([3, 3]);
+  expect(dataOf(await ask('0a000002.addr.example.internal', 'A'))).toEqual(['10.0.0.2']);
+  await b.close();
+  expect(dataOf(await ask('WEB.service.consul', 'A'))).toEqual(['10.0.0.1']);
+  expect(await ask('web.example.internal', 'AAAA')).toMatchObject({
+    rcode: 'NOERROR',
+    answers: [],
+  });
+  await a.close();
+  expect(await ask('web.example.internal', 'A')).toMatchObject({ rcode: 'NXDOMAIN' });
+  expect(await ask('web.elsewhere', 'A')).toMatchObject({ rcode: 'REFUSED' });
+});
+
+test('what is too long for a packet says so, and comes whole over a connection that takes many questions', async () => {
+  const all = await Promise.all(
+    Array.from({ length: 40 }, (_, i) =>
+      roll.register('many', { port: 80, address: `10.0.1.${i}` }, { id: `${i}` }),
+    ),
+  );
+  const cut = await ask('many.example.internal', 'A');
+  expect(cut).toMatchObject({ flag_tc: true });
+  expect(cut.answers!.length).toBeGreaterThan(20);
+  const socket = dial(port, '127.0.0.1');
+  const asked = ['A', 'SRV', 'TXT'].map((type) =>
+    streamEncode(question('many.example.internal', type as RecordType)),
+  );
+  const bytes = Buffer.concat(asked);
+  socket.write(bytes.subarray(0, 50));
+  await new Promise((resolve) => setTimeout(resolve, 20));
+  socket.end(bytes.subarray(50));
+  let rest = Buffer.concat((await socket.toArray()) as Buffer[]);
+  const counts: number[] = [];
+  while (rest.length > 0) {
+    counts.push(streamDecode(rest).answers!.length);
+    rest = rest.subarray(2 + rest.readUInt16BE(0));
+  }
+  expect(counts).toEqual([40, 40, 0]);
+  await Promise.all(all.map((one) => one.close()));
+});
+
+test('what is no question ends its connection, and others go on', async () => {
+  const socket = dial(port, '127.0.0.1');
+  socket.write('GET / HTTP/1.1\r\n\r\n');
+  await once(socket, 'close');
+  expect(await ask('example.internal', 'NS')).toMatchObject({
+    answers: [{ type: 'NS', data: 'ns.addr.example.internal' }],
+  });
+});

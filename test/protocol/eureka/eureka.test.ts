@@ -1,0 +1,225 @@
+/** Goal: clients of Eureka register, renew and follow the roll as they are. Method: their recorded requests to a real member. */
+import { SaxesParser } from 'saxes';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import { openEurekaDoor } from '../../../src/doors/eureka/server.js';
+import { Harness } from '../../support/doors/grpc/harness.js';
+
+let harness: Harness;
+let base: string;
+let roll: ReturnType<typeof connect>;
+beforeAll(async () => {
+  harness = await Harness.start({ further: [openEurekaDoor] });
+  base = `http://${harness.member.doors[1]!.address}/eureka`;
+  roll = connect(harness.address);
+});
+afterAll(async () => {
+  await roll.close();
+  await harness.stop();
+});
+
+const JSON_ONLY = { accept: 'application/json', 'content-type': 'application/json' };
+
+async function ask(verb: string, path: string, body?: object | string) {
+  const sent = typeof body === 'string' ? body : body && JSON.stringify(body);
+  const headers = typeof body === 'string' ? { 'content-type': 'application/xml' } : JSON_ONLY;
+  const response = await fetch(base + path, { method: verb, headers, ...(sent && { body: sent }) });
+  return { status: response.status, text: await response.text() };
+}
+
+const instancesOf = async (service: string) => (await roll.instances(service)).instances;
+
+async function listed(path = '/apps/') {
+  const { applications } = JSON.parse((await ask('GET', path)).text);
+  return applications;
+}
+
+/** What the Java clients of today send, some of it null. */
+const SPRING = {
+  instance: {
+    ...{ instanceId: 'h1:orders:8080', hostName: 'h1.example.org', app: 'ORDERS' },
+    ...{ ipAddr: '10.0.0.7', status: 'UP', overriddenStatus: 'UNKNOWN', sid: 'na' },
+    ...{ port: { $: 8080, '@enabled': 'true' }, securePort: { $: 443, '@enabled': 'false' } },
+    ...{ countryId: 1, dataCenterInfo: { '@class': 'x', name: 'MyOwn' } },
+    leaseInfo: { renewalIntervalInSecs: 30, durationInSecs: 90, evictionTimestamp: 0 },
+    metadata: { '@class': 'java.util.Collections$EmptyMap', zone: 'z1', version: '2' },
+    ...{ homePageUrl: 'http://h1.example.org:8080/', statusPageUrl: null, secureVipAddress: null },
+    ...{ lastUpdatedTimestamp: '1700000000000', lastDirtyTimestamp: '1700000000000' },
+  },
+};
+
+test('what a client registers is on the roll, and comes back as it was sent', async () => {
+  expect(await ask('POST', '/apps/ORDERS', SPRING)).toEqual({ status: 204, text: '' });
+  const [instance] = await instancesOf('orders');
+  expect(instance).toMatchObject({
+    ...{ id: 'h1:orders:8080', address: 'h1.example.org', port: 8080, zone: 'z1', state: 'UP' },
+  });
+  const { application, apps__hashcode: hash } = await listed();
+  expect(hash).toBe('UP_1_');
+  expect(application).toMatchObject([
+    {
+      name: 'ORDERS',
+      instance: [
+        {
+          ...{ instanceId: 'h1:orders:8080', app: 'ORDERS', vipAddress: 'orders' },
+          ...{ hostName: 'h1.example.org', ipAddr: '10.0.0.7', status: 'UP' },
+          port: { $: 8080, '@enabled': 'true' },
+          metadata: { zone: 'z1', version: '2' },
+          leaseInfo: { durationInSecs: 90 },
+          homePageUrl: 'http://h1.example.org:8080/',
+        },
+      ],
+    },
+  ]);
+  expect(application[0].instance[0].metadata).not.toHaveProperty('eureka');
+});
+
+describe('heartbeats', () => {
+  test('are taken by the names in any case, with their separators encoded or not', async () => {
+    await ask('POST', '/apps/orders-mn', SPRING);
+    for (const path of ['orders-mn/h1%3Aorders%3A8080', 'ORDERS-MN/h1:orders:8080?status=UP'])
+      expect((await ask('PUT', `/apps/${path}`)).status).toBe(200);
+  });
+
+  test('of an instance that is not there are answered 404 without a body', async () => {
+    expect(await ask('PUT', '/apps/ORDERS/nobody')).toEqual({ status: 404, text: '' });
+  });
+
+  test('of a client that has changed since make it register again', async () => {
+    await ask('POST', '/apps/ORDERS', SPRING);
+    const path = '/apps/ORDERS/h1:orders:8080?lastDirtyTimestamp=';
+    expect((await ask('PUT', `${path}1700000000000`)).status).toBe(200);
+    expect((await ask('PUT', `${path}1700000000001`)).status).toBe(404);
+  });
+});
+
+/** The least that a client sends. */
+const LEAST = { instanceId: 'i', hostName: '10.0.0.1', port: 80 };
+
+describe('a registration is taken', () => {
+  const taken = async (said: object) => {
+    const instance = { ...LEAST, ...said };
+    expect(await ask('POST', '/apps/ODD', { instance })).toEqual({ status: 204, text: '' });
+    const [known] = await instancesOf('odd');
+    return known!;
+  };
+
+  test.each([900, 1, 0.0004, -5, 12.3456, null])(
+    'with a lease of %s seconds',
+    async (durationInSecs) => {
+      await taken({ leaseInfo: { durationInSecs } });
+    },
+  );
+
+  test.each(['', '1.5', 'heavy', '9999999999'])(
+    'with the weight "%s", which is none: callers go on calling it',
+    async (weight) =>
+      expect(await taken({ metadata: { weight } })).toMatchObject({
+        weight: 100,
+        tags: { weight },
+      }),
+  );
+
+  test('with lists in its metadata, however deep', async () => {
+    let deep: unknown[] = [];
+    for (let i = 0; i < 2_000; i++) deep = [deep];
+    const { tags } = await taken({ metadata: { deep, is: true, nothing: null } });
+    expect(tags).toMatchObject({ is: 'true' });
+    expect(tags).not.toHaveProperty('deep');
+  });
+
+  test('with the fields of a client in JavaScript, and with a status in small letters', async () => {
+    const dataCenterInfo = { name: 'MyOwn' };
+    const known = await taken({ app: 'odd', vipAddress: 'odd', status: 'down', dataCenterInfo });
+    expect(known.state).toBe('DOWN');
+  });
+});
+
+test('a server that leaves waits for clients that ask as their document says, several at one address too', async () => {
+  const leaving = await roll.register('drains', { port: 1, address: '10.0.0.1' });
+  await listed();
+  await leaving.setState('DRAINING');
+  expect(leaving.drainWaitMs).toBe(17_000);
+  await leaving.close();
+});
+
+test('a status of its own is shown, and does not undo what an operator has decided', async () => {
+  await ask('POST', '/apps/STATES', SPRING);
+  const path = '/apps/STATES/h1:orders:8080';
+  const status = async () => JSON.parse((await ask('GET', path)).text).instance.status;
+  expect((await ask('PUT', `${path}/status?value=OUT_OF_SERVICE`)).status).toBe(200);
+  expect(await status()).toBe('OUT_OF_SERVICE');
+  await ask('PUT', `${path}/status?value=UP`);
+  expect(await status()).toBe('UP');
+  await roll.admin.drain('states', 'h1:orders:8080', { reason: 'deploy' });
+  await ask('PUT', `${path}/status?value=UP`);
+  expect(await status()).toBe('OUT_OF_SERVICE');
+});
+
+test('who leaves is gone, and leaving again is 404', async () => {
+  await ask('POST', '/apps/LEAVES', SPRING);
+  expect((await ask('DELETE', '/apps/LEAVES/h1:orders:8080')).status).toBe(200);
+  expect(await instancesOf('leaves')).toEqual([]);
+  expect((await ask('DELETE', '/apps/LEAVES/h1:orders:8080')).status).toBe(404);
+});
+
+test('what is told as a change is the whole list, with another mark after each change', async () => {
+  const first = await listed('/apps/delta');
+  await roll.register('marks', { port: 1, address: '10.0.0.1' }, { id: 'a' });
+  const next = await listed('/apps/delta');
+  expect(next.versions__delta).not.toBe(first.versions__delta);
+  expect(next.application).toHaveLength(first.application.length + 1);
+  expect(next).toEqual(await listed());
+});
+
+test('two that took the place of two are told, and the count gives away who has gone', async () => {
+  interface Told {
+    readonly app: string;
+    readonly instanceId: string;
+  }
+  const names = async () => {
+    const { application, apps__hashcode: hash } = await listed('/apps/delta');
+    const all: Told[] = application.flatMap(({ instance }: { instance: Told[] }) => instance);
+    return { hash, all: all.map(({ app, instanceId }) => `${app}/${instanceId}`) };
+  };
+  const join = (id: string) => roll.register('swap', { port: 1, address: '10.0.0.1' }, { id });
+  const before = [await join('a'), await join('b')];
+  const known = await names();
+  for (const one of before) await one.close();
+  for (const id of ['c', 'd']) await join(id);
+  const told = await names();
+  expect(told.hash).toBe(known.hash);
+  // A client adds what it is told to what it has. It sees another count, and asks for the whole list.
+  const merged = new Set([...known.all, ...told.all]);
+  expect(merged.size).toBe(told.all.length + before.length);
+});
+
+test('without a word on the format it is XML that a parser takes, whatever tags there are', async () => {
+  const tags = { 'a b': '1', '1x': '2', 'k<': '3', fine: '<&\u0001>' };
+  await roll.register('odd', { port: 1, address: '10.0.0.1', tags }, { id: 'a' });
+  const response = await fetch(`${base}/apps`);
+  expect(response.headers.get('content-type')).toBe('application/xml');
+  const text = await response.text();
+  const parser = new SaxesParser();
+  parser.on('error', (error) => {
+    throw error;
+  });
+  parser.write(text).close();
+  expect(text).toContain('<fine>&lt;&amp;&gt;</fine>');
+  expect(text).toMatch(/<port enabled="true">\d+<\/port>/);
+});
+
+test('XML registers as JSON does, and a body that is neither is refused', async () => {
+  const xml = `<instance><instanceId>x1</instanceId><hostName>h2</hostName><ipAddr>10.0.0.8</ipAddr>
+    <port enabled="true">9090</port><securePort enabled="false">443</securePort><status>UP</status>
+    <dataCenterInfo class="x"><name>MyOwn</name></dataCenterInfo><metadata><a>b</a></metadata></instance>`;
+  expect(await ask('POST', '/apps/FARGO', xml)).toEqual({ status: 204, text: '' });
+  expect(await instancesOf('fargo')).toMatchObject([{ id: 'x1', address: '10.0.0.8', port: 9090 }]);
+  expect((await listed('/apps')).application).toContainEqual(
+    expect.objectContaining({
+      instance: [expect.objectContaining({ metadata: { a: 'b' } })],
+    }),
+  );
+  for (const wrong of ['<instance>', 'hello', '{"instance": 1}', '<a/>'])
+    expect((await ask('POST', '/apps/FARGO', wrong)).status).toBe(400);
+});

@@ -1,0 +1,67 @@
+/** An operation is one, whoever carries it: a unary call and a session stream answer the same, errors included. */
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import type { OperationResponse, StreamOperation } from '../../../src/gen/index.js';
+import { services } from '../../../src/rpc/definitions.js';
+import type { Method, Outgoing } from '../../../src/rpc/shapes.js';
+import { type CallFailure, Harness } from '../../support/doors/grpc/harness.js';
+
+const { Tree, Catalog } = services;
+const elsewhere = `${2 ** 40}.0`;
+
+let harness: Harness;
+beforeAll(async () => {
+  harness = await Harness.start();
+  await harness.call(Tree.Create, { path: '/a', data: Buffer.from('a') });
+  await harness.call(Tree.Create, { path: '/a/b' });
+  await harness.call(Catalog.Register, { service: 'web', id: 'one', port: 1, static: true });
+});
+afterAll(() => harness.stop());
+
+type Name = Exclude<NonNullable<StreamOperation['operation']>, 'unwatch' | 'skip'>;
+type Case = readonly [
+  what: string,
+  method: Pick<Method<never, never>, 'path'>,
+  name: Name & keyof OperationResponse,
+  message: object,
+];
+
+const cases: readonly Case[] = [
+  ['a node', Tree.Get, 'get', { path: '/a' }],
+  ['no path', Tree.Get, 'get', { path: 'a' }],
+  ['children', Tree.List, 'list', { path: '/a', withData: true }],
+  ['a page of everything below', Tree.List, 'list', { path: '/', recursive: true, limit: 2 }],
+  ['children of nothing', Tree.List, 'list', { path: '/none' }],
+  ['an access list', Tree.GetAcl, 'getAcl', { path: '/a' }],
+  ['an access list of nothing', Tree.GetAcl, 'getAcl', { path: '/none' }],
+  ['what stood there', Tree.History, 'history', { path: '/a' }],
+  ['a refused change', Tree.Set, 'set', { path: '/a', version: 7 }],
+  ['a refused delete', Tree.Delete, 'delete', { path: '/a' }],
+  ['a refused guard', Tree.Transact, 'transact', { guards: [{ path: '/a', exists: false }] }],
+  ['services', Catalog.Services, 'services', {}],
+  ['instances', Catalog.Instances, 'instances', { service: 'web' }],
+  ['none that pass', Catalog.Instances, 'instances', { service: 'web', filter: { zone: 'x' } }],
+  [
+    'a page behind a place of another cluster',
+    Catalog.Instances,
+    'instances',
+    { service: 'web', after: elsewhere },
+  ],
+];
+
+it.each(cases)('%s', async (_, method, name, message) => {
+  const unary = await harness.call(method as Method<object, object>, message).then(plain, errorOf);
+  const talk = harness.stream();
+  talk.send({ operations: [{ id: 1, [name]: message } as Outgoing<StreamOperation>] });
+  const response = await talk.response(1);
+  talk.cancel();
+  expect(plain(response.error ?? (response[name] as object))).toEqual(unary);
+});
+
+const errorOf = ({ detail }: CallFailure): unknown => plain(detail!);
+
+/** Every field, those with their defaults too. */
+function plain(message: object): unknown {
+  const shown = (message as { toJSON(): Record<string, unknown> }).toJSON();
+  // Each is a read of its own moment.
+  return { ...shown, revision: 0 };
+}

@@ -1,0 +1,135 @@
+/** A registration that lives with a call: what it can say of itself, how it leaves, and what it hears at its end. */
+import { once } from 'node:events';
+import { connect } from 'node:http2';
+import { connect as openSocket } from 'node:net';
+import { status } from '@grpc/grpc-js';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { codec, services } from '../../../src/rpc/definitions.js';
+import { until } from '../../support/drill.js';
+import { Harness } from '../../support/doors/grpc/harness.js';
+
+const { Catalog, Sessions } = services;
+const DRAINING = 3;
+const REPLACED = 2;
+const PLACE = { address: '10.0.0.1', port: 1 };
+/** Nobody leaves by silence here. */
+const LASTING = { sessionTimeoutMs: 600_000, graceMs: 600_000 };
+
+let harness: Harness;
+beforeAll(async () => {
+  harness = await Harness.start();
+});
+afterAll(() => harness.stop());
+
+const hold = (service: string, more: object = {}) =>
+  harness.follow(Catalog.Hold, { service, ...PLACE, ...LASTING, ...more });
+
+async function instancesOf(service: string) {
+  return (await harness.call(Catalog.Instances, { service })).instances;
+}
+
+function departure(service: string) {
+  const look = async () => (await harness.call(Catalog.Departures, { service })).departures[0];
+  return until(look, `it left ${service}`);
+}
+
+test('leaves the roll with its call when that is cancelled', async () => {
+  const held = hold('cancelled');
+  await held.next();
+  held.cancel();
+  expect(await departure('cancelled')).toMatchObject({ reason: 'closed' });
+});
+
+/** A client of which nothing but its connection is known. */
+async function holdRaw(service: string, headers: object = {}) {
+  const [host, port] = harness.address.split(':');
+  const socket = openSocket({ host: host!, port: Number(port) });
+  const session = connect(`http://${harness.address}`, { createConnection: () => socket });
+  session.on('error', () => {});
+  const path = { ':path': Catalog.Hold.path, ':method': 'POST', te: 'trailers' };
+  const call = session.request({ ...path, 'content-type': 'application/grpc+proto', ...headers });
+  call.on('error', () => {});
+  const body = codec('HoldRequest').encode({ service, ...PLACE, ...LASTING, graceMs: 250 });
+  const head = Buffer.alloc(5);
+  head.writeUInt32BE(body.length, 1);
+  call.end(Buffer.concat([head, body]));
+  await once(call, 'data');
+  call.resume();
+  return socket;
+}
+
+test('keeps its grace when the connection is lost', async () => {
+  const socket = await holdRaw('lost');
+  socket.destroy();
+  expect(await departure('lost')).toMatchObject({ reason: 'disconnected' });
+});
+
+test('leaves with the deadline that its call had', async () => {
+  const socket = await holdRaw('late', { 'grpc-timeout': '1S' });
+  expect(await departure('late')).toMatchObject({ reason: 'closed' });
+  socket.destroy();
+});
+
+test('says of itself that it drains, to the roll and to its own call', async () => {
+  const held = hold('drained');
+  const { instance } = await held.next();
+  const asked = { service: 'drained', id: instance!.id, state: DRAINING };
+  const { revision } = await harness.call(Catalog.SetState, asked);
+  expect(await held.next()).toMatchObject({ state: DRAINING, revision });
+  expect(await instancesOf('drained')).toMatchObject([{ state: DRAINING, revision }]);
+  held.cancel();
+});
+
+test('is nobody else’s to change, and no state that is none', async () => {
+  const elsewhere = { service: 'drained', id: 'never', state: DRAINING };
+  const missing = harness.call(Catalog.SetState, elsewhere);
+  await expect(missing).rejects.toMatchObject({ detail: { code: 'NO_NODE' } });
+  const unknown = harness.call(Catalog.SetState, { ...elsewhere, state: 9 });
+  await expect(unknown).rejects.toMatchObject({ detail: { code: 'INVALID_ARGUMENT' } });
+});
+
+test('hears that it was deregistered, with a status that says to stay away', async () => {
+  const act = { service: 'ended', who: 'ann', reason: 'broken' };
+  const held = hold('ended', { id: 'x' });
+  await held.next();
+  await harness.call(Catalog.Deregister, { ...act, id: 'x' });
+  const ended = { code: status.ABORTED, detail: { code: 'DEREGISTERED', retryable: false } };
+  expect(await held.end()).toMatchObject(ended);
+
+  const revoked = hold('revoked', { label: 'revoked' });
+  await revoked.next();
+  const { sessions } = await harness.call(Sessions.List, {});
+  const { session } = sessions.find(({ label }) => label === 'revoked')!;
+  await harness.call(Sessions.Revoke, { session, who: 'ann', reason: 'stuck' });
+  expect(await revoked.end()).toMatchObject(ended);
+});
+
+test('is kept off the roll for as long as an operator says', async () => {
+  const held = hold('barred', { id: 'x' });
+  await held.next();
+  const order = { service: 'barred', id: 'x', who: 'ann', reason: 'broken' };
+  await harness.call(Catalog.SetOverride, { ...order, action: 'deregister' });
+  expect(await held.end()).toMatchObject({ detail: { code: 'DEREGISTERED' } });
+  const denied = { code: status.PERMISSION_DENIED, detail: { code: 'DENIED' } };
+  expect(await hold('barred', { id: 'x' }).end()).toMatchObject(denied);
+});
+
+test('hears who took its id, and that this is final', async () => {
+  const held = hold('replaced', { id: 'x' });
+  await held.next();
+  const other = hold('replaced', { id: 'x', port: 2, takeover: true });
+  expect(await held.next()).toMatchObject({ hold: REPLACED, instance: { port: 2 } });
+  const ended = { code: status.ABORTED, detail: { code: 'REPLACED', retryable: false } };
+  expect(await held.end()).toMatchObject(ended);
+  other.cancel();
+});
+
+test('gives way to another that has the id which it did not ask for', async () => {
+  const other = { service: 'named', id: '10.0.0.1-1', address: '10.0.0.2', port: 1 };
+  await harness.call(Catalog.Register, { ...other, static: true });
+  const held = hold('named');
+  expect((await held.next()).instance).toMatchObject({ id: '10.0.0.1-1-2', ...PLACE });
+  const refused = hold('named', { id: '10.0.0.1-1' });
+  expect(await refused.end()).toMatchObject({ detail: { code: 'ID_IN_USE' } });
+  held.cancel();
+});

@@ -1,0 +1,81 @@
+/** Callers with JWTs at the gRPC door: who they are is found out before their calls begin, and nothing that they sent is lost. */
+
+import { status } from '@grpc/grpc-js';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { services } from '../../../src/rpc/definitions.js';
+import { AUDIENCE, TestIssuer } from '../../support/issuer.js';
+import { redact } from '../../support/redact.js';
+import { eventually, Harness } from '../../support/doors/grpc/harness.js';
+
+let harness: Harness;
+let issuer: TestIssuer;
+let owner: Headers;
+
+type Headers = Readonly<Record<string, string>>;
+
+beforeAll(async () => {
+  [harness, issuer] = await Promise.all([Harness.start(), TestIssuer.start()]);
+  await eventually(() => harness.member.service.clusterVersion >= 7);
+  owner = bearing((await harness.file('owner.token')).trim());
+  await setRule({ kind: 'holder', name: 'cert:ann', roles: ['admin'] });
+  await setRule({ kind: 'holder', name: 'jwt:corp:*', roles: ['operator'] });
+  await trust();
+  await setRule({ kind: 'mode', mode: 'enforce' });
+});
+
+afterAll(() => Promise.all([harness.stop(), issuer.stop()]));
+
+const bearing = (token: string): Headers => ({ authorization: `Bearer ${token}` });
+const setRule = (rule: object) =>
+  harness.call(services.Access.SetRule, { rule, acceptStrangersAsMembers: true }, owner);
+const trust = () =>
+  setRule({ kind: 'issuer', name: 'corp', issuer: issuer.url, audience: AUDIENCE });
+
+let subjects = 0;
+/** Of somebody who was not here before: to find out who he is takes a while. */
+const stranger = async () => bearing(await issuer.sign({ sub: `caller-${subjects++}` }));
+
+test('a call waits until it is known who makes it', async () => {
+  await harness.call(services.Tree.Create, { path: '/jwt' }, await stranger());
+  const forged = bearing(await issuer.sign({ aud: 'another' }));
+  const call = harness.call(services.Tree.Get, { path: '/jwt' }, forged);
+  const failure = await call.catch((error) => error);
+  expect(failure.code).toBe(status.UNAUTHENTICATED);
+  expect(redact(failure.details, { issuer: issuer.url })).toMatchInlineSnapshot(
+    `"no issuer that this cluster trusts has signed this JWT for it: it names the issuer "<issuer>" and the audience "another"; the log of the member says what is wrong"`,
+  );
+});
+
+test('what is sent before that is taken afterwards, the end of the stream too', async () => {
+  const talk = harness.stream(harness.client, await stranger());
+  for (let id = 1; id <= 3; id++)
+    talk.send({ operations: [{ id, create: { path: `/early-${id}` } }] });
+  for (const id of [1, 2, 3]) expect((await talk.response(id)).error).toBeUndefined();
+
+  const silent = harness.stream(harness.client, await stranger());
+  silent.end();
+  expect(await silent.items.end()).toBeUndefined();
+  talk.cancel();
+});
+
+test('a stream that is refused ends, though its client has sent much', async () => {
+  const talk = harness.stream(harness.client, bearing(await issuer.sign({ aud: 'another' })));
+  const data = Buffer.alloc(500_000);
+  talk.send({ operations: [{ id: 1, create: { path: '/much', data } }] });
+  expect(await talk.items.end()).toMatchObject({ code: status.UNAUTHENTICATED });
+});
+
+test('streams end when their issuer is trusted no more', async () => {
+  const headers = await stranger();
+  const stream = harness.follow(services.Catalog.Subscribe, { service: 'web' }, headers);
+  await stream.next();
+  const removal = { kind: 'issuer', name: 'corp' };
+  await harness.call(services.Access.RemoveRule, removal, owner);
+  await eventually(() => stream.failure !== undefined);
+  expect(stream.failure).toMatchObject({ code: status.PERMISSION_DENIED });
+  await expect(harness.call(services.Cluster.Status, {}, headers)).rejects.toMatchObject({
+    code: status.UNAUTHENTICATED,
+  });
+  await trust();
+  await harness.call(services.Cluster.Status, {}, headers);
+});

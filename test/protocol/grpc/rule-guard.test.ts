@@ -1,0 +1,62 @@
+/** Goal: nobody closes a cluster to himself, believes it closed while it is not, or empties a service by it, whatever asks for the change. */
+import { status } from '@grpc/grpc-js';
+import { expect, onTestFinished, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import { services } from '../../../src/rpc/definitions.js';
+import { startTestCluster } from '../../../src/testing/index.js';
+import { errorWith } from '../../support/errors.js';
+import { Harness } from '../../support/doors/grpc/harness.js';
+
+const AT = { address: '10.0.0.1', port: 80 };
+
+test('rules are enforced only by somebody whom they let go on', async () => {
+  const cluster = await startTestCluster({ members: 1 });
+  onTestFinished(() => cluster.close());
+  const { access } = cluster.connect().admin;
+  const token = await access.createToken('ann', { roles: ['admin'] });
+  await expect(access.setMode('enforce')).rejects.toThrow(
+    errorWith('DENIED', 'ip:127.0.0.1', 'admin /'),
+  );
+  await cluster.connect({ token }).admin.access.setMode('enforce');
+});
+
+test('members that let strangers join are named, unless that is accepted', async () => {
+  const harness = await Harness.start();
+  onTestFinished(() => harness.stop());
+  await using client = connect(harness.address);
+  const { access } = client.admin;
+  await access.setRoles('anonymous', ['admin']);
+  const rule = { kind: 'mode', mode: 'enforce' };
+  const failure = await harness.call(services.Access.SetRule, { rule }).catch((error) => error);
+  expect(failure.code).toBe(status.FAILED_PRECONDITION);
+  expect(failure.details).toMatchInlineSnapshot(
+    `"these members let anybody join without a proof: a. Who has joined may do everything, so no rule is enforced yet: give all members certificates or a join secret first, or, where the network keeps strangers from their peer ports, accept it (--accept-strangers-as-members, \`acceptStrangersAsMembers\`)"`,
+  );
+  await expect(access.setMode('enforce')).rejects.toMatchObject({ code: 'NEEDS_CONSENT' });
+  await access.setMode('enforce', { acceptStrangersAsMembers: true });
+});
+
+test('a change that takes many instances of a service off the roll is made only where that is accepted', async () => {
+  const cluster = await startTestCluster({ members: 1 });
+  onTestFinished(() => cluster.close());
+  const { access } = cluster.connect().admin;
+  const token = await access.createToken('ann', { roles: ['admin'] });
+  const ann = cluster.connect({ token });
+  await cluster.connect().register('db', AT, { id: 'a' });
+  const server = await access.createToken('web', { roles: ['service'] });
+  await cluster.connect({ token: server }).register('web', AT, { id: 'a' });
+  const rules = ann.admin.access;
+  await expect(rules.setMode('enforce')).rejects.toMatchObject({
+    code: 'NEEDS_CONSENT',
+    message: expect.stringMatching(/^(?=.*\bdb\b).*\b1\b.*\b1\b/),
+  });
+  expect((await ann.instances('db')).instances).toHaveLength(1);
+  await rules.setMode('enforce', { acceptLosses: true });
+  const web = errorWith('NEEDS_CONSENT', 'web');
+  await expect(rules.setRoles('token:web', ['caller'])).rejects.toThrow(web);
+  await expect(rules.createToken('web', { roles: ['caller'] })).rejects.toThrow(web);
+  await expect(rules.remove('token', 'web')).rejects.toThrow(web);
+  expect((await ann.instances('web')).instances).toHaveLength(1);
+  await rules.remove('token', 'web', { acceptLosses: true });
+  await expect.poll(async () => (await ann.instances('web')).instances.length).toBe(0);
+});

@@ -1,0 +1,215 @@
+/** Goal: a program that speaks nothing but HTTP registers, sees who is there, and hears of the next change. */
+import { once } from 'node:events';
+import { get } from 'node:http';
+import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { openHttpDoor } from '../../../src/doors/http/server.js';
+import { services } from '../../../src/rpc/definitions.js';
+import { HTTP_CONNECTIONS_MAX } from '../../../src/types/limits.js';
+import { until } from '../../support/drill.js';
+import { mentioning } from '../../support/errors.js';
+import { Harness } from '../../support/doors/grpc/harness.js';
+
+let harness: Harness;
+let base: string;
+beforeAll(async () => {
+  harness = await Harness.start({ further: [openHttpDoor] });
+  base = `http://${harness.member.doors[1]!.address}`;
+});
+afterAll(() => harness.stop());
+
+interface Answer {
+  readonly status: number;
+  readonly headers: Headers;
+  // biome-ignore lint/suspicious/noExplicitAny: what a program sees that knows no types.
+  readonly body: any;
+}
+
+async function ask(path: string, options: RequestInit = {}): Promise<Answer> {
+  const response = await fetch(`${base}${path}`, options);
+  const said = await response.text();
+  const isJson = response.headers.get('content-type')?.includes('json') === true;
+  return {
+    status: response.status,
+    headers: response.headers,
+    body: isJson ? JSON.parse(said) : said,
+  };
+}
+
+function put(place: string, body: object | string, headers: Record<string, string> = {}) {
+  const [service, id, query = ''] = place.split(/[/?]/);
+  const sent = typeof body === 'string' ? body : JSON.stringify(body);
+  const path = `/api/v1/services/${service}/instances/${id}?${query}`;
+  return ask(path, { method: 'PUT', body: sent, headers });
+}
+
+const idsOf = ({ body }: Answer) => body.instances.map(({ id }: { id: string }) => id);
+
+describe('a server that has nothing but curl', () => {
+  test('registers, says so again, and leaves', async () => {
+    const said = { port: 8080, address: '10.0.0.1', tags: { version: '2' } };
+    const first = await put('web/a?ttl=15s', said);
+    expect(first).toMatchObject({
+      status: 200,
+      body: { againMs: 5_000, instance: { id: 'a', state: 'UP', url: 'http://10.0.0.1:8080' } },
+    });
+    const again = await put('web/a?ttl=15s', said);
+    expect(again.body.instance).toEqual(first.body.instance);
+    expect(idsOf(await ask('/api/v1/services/web'))).toEqual(['a']);
+    const place = '/api/v1/services/web/instances/a';
+    expect(await ask(place, { method: 'DELETE' })).toMatchObject({ status: 200 });
+    expect(idsOf(await ask('/api/v1/services/web'))).toEqual([]);
+    const gone = await ask(place, { method: 'DELETE' });
+    expect(gone).toMatchObject({ status: 404, body: { code: 'NO_NODE', outcome: 'not-applied' } });
+    expect(gone.headers.get('content-type')).toBe('application/problem+json');
+  });
+
+  test('is found by tag, zone and state', async () => {
+    await put('pool/a', { port: 1, zone: 'x', tags: { version: '1' } });
+    await put('pool/b', { port: 2, zone: 'y', tags: { version: '2' }, state: 'DRAINING' });
+    const found = async (query: string) => idsOf(await ask(`/api/v1/services/pool?${query}`));
+    expect(await found('')).toEqual(['a', 'b']);
+    expect(await found('zone=x')).toEqual(['a']);
+    expect(await found('tag=version=2')).toEqual(['b']);
+    expect(await found('state=up')).toEqual(['a']);
+    expect(await found('state=up&state=draining')).toEqual(['a', 'b']);
+  });
+
+  test('is listed with its service, and how that is', async () => {
+    await put('listed/a', { port: 1 });
+    const { body } = await ask('/api/v1/services');
+    expect(body.services).toContainEqual(
+      expect.objectContaining({ service: 'listed', instances: 1, up: 1, missing: 0 }),
+    );
+  });
+});
+
+test('a server that drains hears how long the slowest poller takes, and none waits for streams', async () => {
+  const drained = async (service: string) =>
+    (await put(`${service}/a`, { port: 1, state: 'DRAINING' })).body.drainWaitMs;
+  await put('polled/a', { port: 1 });
+  expect(await drained('streamed')).toBe(250);
+  await ask('/api/v1/services/polled');
+  await new Promise((resolve) => setTimeout(resolve, 400));
+  await ask('/api/v1/services/polled');
+  const waitMs = await drained('polled');
+  expect(waitMs).toBeGreaterThanOrEqual(400);
+  expect(waitMs, 'whole milliseconds, as the document says').toBe(Math.round(waitMs));
+  expect((await put('polled/a', { port: 1 })).body.drainWaitMs).toBe(0);
+});
+
+test('who follows a service does not hide how seldom others poll it', async () => {
+  await put('mixed/a', { port: 1 });
+  await ask('/api/v1/services/mixed');
+  await new Promise((resolve) => setTimeout(resolve, 400));
+  await ask('/api/v1/services/mixed?after=0&wait=1ms');
+  await ask('/api/v1/services/mixed');
+  const { body } = await put('mixed/a', { port: 1, state: 'DRAINING' });
+  expect(body.drainWaitMs).toBeGreaterThanOrEqual(400);
+});
+
+test('a caller who waits hears of the next change at once, and nothing while there is none', async () => {
+  const { body, headers } = await ask('/api/v1/services/awaited');
+  const next = ask(`/api/v1/services/awaited?after=${body.changed}&wait=60s`);
+  const silent = await ask(`/api/v1/services/awaited?after=${body.changed}&wait=50ms`);
+  expect(silent.body.changed).toBe(body.changed);
+  const same = { headers: { 'if-none-match': headers.get('etag')! } };
+  expect((await ask('/api/v1/services/awaited', same)).status).toBe(304);
+  await put('awaited/a', { port: 1 });
+  expect(idsOf(await next)).toEqual(['a']);
+  expect((await ask('/api/v1/services/awaited', same)).status).toBe(200);
+});
+
+describe('while access rules are not enforced', () => {
+  test.each([
+    ['a proxy speaks for somebody', { 'x-forwarded-for': '10.1.1.1' }],
+    ['a proxy speaks for somebody by the standard', { forwarded: 'for=10.1.1.1' }],
+    ['a page of another site asks', { origin: 'https://evil.example' }],
+  ])('nothing is changed when %s', async (_, headers) => {
+    const answer = await put('guarded/a', { port: 1 }, headers);
+    expect(answer).toMatchObject({ status: 403, body: { code: 'DENIED' } });
+    expect(idsOf(await ask('/api/v1/services/guarded'))).toEqual([]);
+  });
+});
+
+/** From that address of this machine. */
+async function askFrom(localAddress: string, path: string): Promise<string> {
+  const asked = get(`${base}/api/v1${path}`, { localAddress, agent: false });
+  const [response] = await once(asked, 'response');
+  return text(response);
+}
+
+test('a fleet whose servers have addresses of their own is shown one set, unless an access list names some', async () => {
+  const { member } = harness;
+  await put('fleet/a', { port: 1 });
+  await ask('/api/v1/services/fleet');
+  const { watches } = member.service.status();
+  for (const last of [2, 3, 4])
+    expect(await askFrom(`127.0.0.${last}`, '/services/fleet')).toContain('"id":"a"');
+  expect(member.service.status().watches).toBe(watches);
+  const acl = [{ scheme: 'ip', id: '127.0.0.2', permissions: 31 }];
+  await harness.call(services.Tree.Create, { path: '/services/closed', acl });
+  expect(await askFrom('127.0.0.2', '/services/closed')).toContain('"instances":[]');
+  expect(await askFrom('127.0.0.3', '/services/closed')).toContain('DENIED');
+});
+
+test.each([
+  ['web/a', 'no json', ['JSON']],
+  ['web/a', { port: 'x' }, ['port']],
+  ['web/a', { port: 1, prot: 'x' }, ['prot']],
+  ['web/a', { port: 1, state: 'FINE' }, ['state']],
+  ['web/a?ttl=soon', { port: 1 }, ['ttl']],
+  ['web/a?ttl=1ms', { port: 1 }, []],
+  ['web/%2F', { port: 1 }, ['id']],
+])('bad input is refused by name: %s %j', async (place, body, mentions) => {
+  const answer = await put(place, body);
+  expect(answer).toMatchObject({ status: 400, body: { code: 'INVALID_ARGUMENT' } });
+  expect(answer.body.detail).toEqual(mentioning(...mentions));
+  expect(answer.body.detail).toMatchSnapshot();
+});
+
+test('a body without an end is refused, and what is not there is said to be so', async () => {
+  const huge = await put('web/a', `{"port":1,"zone":"${'x'.repeat(100_000)}"}`);
+  expect(huge).toMatchObject({ status: 413, body: { code: 'TOO_LARGE' } });
+  expect(await ask('/api/v1/nothing')).toMatchObject({ status: 404, body: { code: 'NO_NODE' } });
+  const post = await ask('/api/v1/services/web', { method: 'POST', body: '{}' });
+  expect(post).toMatchObject({ status: 405, body: { code: 'UNIMPLEMENTED' } });
+  expect(post.headers.get('allow')).toBe('GET');
+});
+
+test('requests over HTTP are counted by route and outcome, and those that wait are not', async () => {
+  const counted = async (code: string) => {
+    const { body } = await ask('/metrics');
+    const line = `requests_total{method="HTTP/GET /services/{service}",code="${code}"} `;
+    return Number.parseInt(body.split(line)[1] ?? '0', 10);
+  };
+  const [done, refused] = [await counted('OK'), await counted('INVALID_ARGUMENT')];
+  await ask('/api/v1/services/counted');
+  await ask('/api/v1/services/counted?after=1&wait=20ms');
+  await ask('/api/v1/services/a%2Fb');
+  expect(await counted('OK')).toBe(done + 1);
+  expect(await counted('INVALID_ARGUMENT')).toBe(refused + 1);
+});
+
+test('who comes with curl alone reads in ten lines what to ask, with the address that he has used', async () => {
+  const { body } = await ask('/');
+  expect(body.trim().split('\n').length).toBeLessThanOrEqual(10);
+  expect(body).toContain(`curl ${base.slice('http://'.length)}/api/v1/services/NAME/pick`);
+  expect((await ask('/api/v1')).body).toMatch(/^GET .*\/api\/v1\/services /);
+});
+
+test('a connection that asks for the roll is no probe any more, and outlives a crowd of those', async () => {
+  const { connections } = harness.member.service;
+  const port = Number(new URL(base).port);
+  const before = connections.known;
+  const waiting = get(`${base}/api/v1/services/crowd?after=1&wait=60s`, { agent: false });
+  const answered = once(waiting, 'response');
+  await until(() => connections.known > before, 'it is counted as a client');
+  const probes = Array.from({ length: 2 * HTTP_CONNECTIONS_MAX }, () => connect(port, '127.0.0.1'));
+  await Promise.all(probes.map((probe) => once(probe, 'connect')));
+  await put('crowd/a', { port: 1 });
+  const [response] = await answered;
+  expect(JSON.parse(await text(response)).instances).toHaveLength(1);
+  for (const probe of probes) probe.destroy();
+});

@@ -1,0 +1,199 @@
+/**
+ * Goal: over HTTP/2 a member answers as it does over HTTP/1.1, at the same port and by the same rules, and nobody has more of it by
+ * having all on one connection. Method: a real member whose HTTP door has certificates, and the client of the platform.
+ */
+import { once } from 'node:events';
+import {
+  type ClientHttp2Session,
+  type ClientHttp2Stream,
+  connect,
+  constants,
+  type OutgoingHttpHeaders,
+} from 'node:http2';
+import { request as requestHttps } from 'node:https';
+import type { Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { openHttpDoor } from '../../../src/doors/http/server.js';
+import type { DoorOpener } from '../../../src/server/door.js';
+import { HTTP_STREAMS_MAX } from '../../../src/types/limits.js';
+import { mint, mintAuthority, type Pair } from '../../support/credentials.js';
+import { until } from '../../support/drill.js';
+import {
+  END_HEADERS,
+  END_STREAM,
+  frameBytes,
+  headerBlock,
+  PREFACE,
+} from '../../support/raw-http2.js';
+import { TestSource } from '../../support/transport/support.js';
+import { Harness } from '../../support/doors/grpc/harness.js';
+
+let ca: Pair;
+let opener: DoorOpener;
+let harness: Harness;
+let address: string;
+beforeAll(async () => {
+  ca = await mintAuthority('demo', 2);
+  const source = new TestSource(
+    await mint(ca, 'a', { hosts: ['localhost', '127.0.0.1'] }),
+    ca.cert,
+  );
+  const tls = { source, mode: 'prefer', cluster: 'demo' } as const;
+  opener = (context) => openHttpDoor({ ...context, tls });
+  harness = await Harness.start({ further: [opener] });
+  address = harness.member.doors[1]!.address;
+});
+afterAll(() => harness.stop());
+
+function open(at = address, settings = {}): ClientHttp2Session {
+  const session = connect(`https://${at}`, { ca: ca.cert, settings });
+  session.on('error', () => {});
+  onTestFinished(() => session.destroy());
+  return session;
+}
+
+function ask(session: ClientHttp2Session, path: string, headers: OutgoingHttpHeaders = {}) {
+  const stream = session.request({ ':path': path, ...headers }).setEncoding('utf8');
+  stream.on('error', () => {});
+  return stream;
+}
+
+async function answerOf(stream: ClientHttp2Stream, body?: string) {
+  if (body !== undefined) stream.end(body);
+  const [headers] = (await once(stream, 'response')) as [Record<string, unknown>];
+  let text = '';
+  for await (const more of stream) text += more;
+  return { status: headers[':status'], text };
+}
+
+/** A stream of events: what has come of it so far. */
+function follow(session: ClientHttp2Session, path: string) {
+  const stream = ask(session, `/api/v1${path}?watch=true`);
+  const events = { stream, text: '' };
+  stream.on('data', (more) => {
+    events.text += more;
+  });
+  return events;
+}
+
+const PUT = { ':method': 'PUT' };
+const put = (session: ClientHttp2Session, path: string, body: string) =>
+  answerOf(ask(session, `/api/v1${path}`, PUT), body);
+
+test('both are spoken at one port, and say the same', async () => {
+  const session = open();
+  expect(await put(session, '/values/both', 'said')).toMatchObject({ status: 200 });
+  expect(session.alpnProtocol).toBe('h2');
+  expect(await answerOf(ask(session, '/api/v1/values/both'))).toEqual({
+    status: 200,
+    text: 'said',
+  });
+  const old = requestHttps(`https://${address}/api/v1/values/both`, {
+    ca: ca.cert,
+    agent: false,
+  }).end();
+  const [answer] = await once(old, 'response');
+  expect(answer.httpVersion).toBe('1.1');
+  expect(String(await answer.toArray())).toBe('said');
+});
+
+test('whoever follows two services and waits for a third has one connection for all, and asks on', async () => {
+  const session = open();
+  const [first, second] = [follow(session, '/services/h2-a'), follow(session, '/services/h2-b')];
+  const waiting = answerOf(ask(session, '/api/v1/services/h2-c?after=1&wait=20s'));
+  for (const name of ['a', 'b', 'c'])
+    await put(session, `/services/h2-${name}/instances/${name}`, '{"port": 1}');
+  await until(() => /event: changes\n.*"JOIN".*"id":"a"/.test(first.text), 'a is there');
+  await until(() => /event: changes\n.*"JOIN".*"id":"b"/.test(second.text), 'b is there');
+  expect(JSON.parse((await waiting).text).instances).toMatchObject([{ id: 'c' }]);
+  first.stream.close();
+  await put(session, '/services/h2-b/instances/again', '{"port": 1}');
+  await until(() => second.text.includes('"id":"again"'), 'the other goes on');
+});
+
+test('a connection is a client from its first request that is no probe', async () => {
+  const { connections } = harness.member.service;
+  await expect.poll(() => connections.current).toBe(0);
+  const session = open();
+  expect((await answerOf(ask(session, '/livez'))).text).toBe('ok\n');
+  expect(connections.current).toBe(0);
+  await answerOf(ask(session, '/api/v1/services'));
+  await answerOf(ask(session, '/api/v1/services'));
+  expect(connections.current).toBe(1);
+  session.close();
+  await expect.poll(() => connections.current).toBe(0);
+});
+
+test.each([
+  ['under a name of another site', { ':authority': 'evil.example' }],
+  ['for a page of another site', { origin: 'https://evil.example' }],
+  ['through a proxy', { forwarded: 'for=203.0.113.9' }],
+])('values are not shown to whoever asks %s', async (_, headers) => {
+  const session = open();
+  await put(session, '/values/h2-secret', 'x');
+  const { status, text } = await answerOf(ask(session, '/api/v1/values/h2-secret', headers));
+  expect({ status, code: JSON.parse(text).code }).toEqual({ status: 403, code: 'DENIED' });
+});
+
+test('who names two hosts is not answered', async () => {
+  const stream = ask(open(), '/api/v1/services', { ':authority': 'localhost', host: 'a.example' });
+  await new Promise((resolve) => stream.once('close', resolve));
+  expect(stream.rstCode).toBe(constants.NGHTTP2_PROTOCOL_ERROR);
+});
+
+test('what a client does not read is counted until he is gone, and the rest of his requests are answered', async () => {
+  const { unread } = harness.member.service.connections;
+  await put(open(), '/values/h2-large', 'x'.repeat(1024 * 1024));
+  const session = open(address, { initialWindowSize: 100 });
+  for (let i = 0; i < 5; i++) ask(session, '/api/v1/values/h2-large').pause();
+  await until(() => unread.used > 4 * 1024 * 1024, 'bytes that nobody reads');
+  expect((await answerOf(ask(session, '/livez'))).text).toBe('ok\n');
+  session.destroy();
+  await until(() => unread.used === 0, 'room');
+});
+
+test('a connection has so many requests open, and no more', async () => {
+  const session = open();
+  await once(session, 'remoteSettings');
+  expect(session.remoteSettings.maxConcurrentStreams).toBe(HTTP_STREAMS_MAX);
+});
+
+/** By hand: the platform's client does not send what it takes back at once. */
+async function takeBack(count: number): Promise<Socket> {
+  const [host, port] = address.split(':');
+  const socket = connectTls({ host, port: Number(port), ca: ca.cert, ALPNProtocols: ['h2'] });
+  socket.on('error', () => {}).resume();
+  onTestFinished(() => void socket.destroy());
+  await once(socket, 'secureConnect');
+  const fields = { ':method': 'GET', ':scheme': 'https', ':path': '/livez', ':authority': address };
+  const [payload, code] = [headerBlock(fields), Buffer.from([0, 0, 0, constants.NGHTTP2_CANCEL])];
+  const requests = Array.from({ length: count }, (_, i) => {
+    const stream = 2 * i + 1;
+    const flags = END_HEADERS | END_STREAM;
+    return [
+      frameBytes({ type: 'headers', flags, stream, payload }),
+      frameBytes({ type: 'reset', stream, payload: code }),
+    ];
+  });
+  socket.write(Buffer.concat([PREFACE, frameBytes({ type: 'settings' }), ...requests.flat()]));
+  return socket;
+}
+
+test('who takes back more requests at once than he may have open is cut off, and nobody else is', async () => {
+  const patient = await takeBack(HTTP_STREAMS_MAX);
+  const hasty = await takeBack(2 * HTTP_STREAMS_MAX);
+  await new Promise((resolve) => hasty.once('close', resolve));
+  expect(patient.closed).toBe(false);
+});
+
+test('a member that stops says so to those who follow, and waits for nobody', async () => {
+  const own = await Harness.start({ further: [opener] });
+  const session = open(own.member.doors[1]!.address);
+  const events = follow(session, '/services/last');
+  await until(() => events.text.includes('event: snapshot'), 'a snapshot');
+  const goodbye = once(session, 'goaway');
+  await own.stop();
+  expect((await goodbye)[0]).toBe(constants.NGHTTP2_NO_ERROR);
+  expect(events.text).toMatch(/event: problem\ndata: .*"UNAVAILABLE"/);
+});

@@ -1,0 +1,130 @@
+/** Goal: whoever operates the cluster does so over HTTP as well: drains, ends sessions, and sees who is there. */
+
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import { HttpHarness } from '../../support/doors/http/asking.js';
+
+let http: HttpHarness;
+beforeAll(async () => {
+  http = await HttpHarness.start();
+});
+afterAll(() => http.stop());
+
+const stateOf = async (service: string) =>
+  (await http.ask(`/services/${service}`)).body.instances.map(
+    ({ state }: { state: string }) => state,
+  );
+
+test('an instance is drained for a time, and undrained', async () => {
+  await http.put('/services/web/instances/a', { port: 1 });
+  const place = '/services/web/instances/a/override';
+  const drained = await http.put(place, { action: 'drain', for: '1h', reason: 'new disk' });
+  expect(drained).toMatchObject({ status: 200, body: { revision: expect.any(Number) } });
+  expect(await stateOf('web')).toEqual(['DRAINING']);
+  const [{ override }] = (await http.ask('/services/web')).body.instances;
+  expect(override).toMatchObject({ action: 'drain', reason: 'new disk', who: 'ip:127.0.0.1' });
+  expect(override.until - Date.now()).toBeGreaterThan(3_500_000);
+  expect((await http.delete(`${place}?reason=done`)).status).toBe(200);
+  expect(await stateOf('web')).toEqual(['UP']);
+});
+
+test("with a reason anybody's instance is taken off, without one only one's own", async () => {
+  const { harness } = http;
+  const { Register } = (await import('../../../src/rpc/definitions.js')).services.Catalog;
+  await harness.call(Register, { service: 'db', id: 'a', port: 1, static: true });
+  const place = '/services/db/instances/a';
+  expect(await http.delete(place)).toMatchObject({ status: 404, body: { code: 'NO_NODE' } });
+  expect((await http.delete(`${place}?reason=gone`)).status).toBe(200);
+  expect(await stateOf('db')).toEqual([]);
+});
+
+test('a session is found and ended, with its instances', async () => {
+  await http.put('/services/held/instances/a', { port: 1 });
+  const { sessions } = (await http.ask('/sessions')).body;
+  const { session } = sessions.at(-1);
+  const one = await http.ask(`/sessions/${session}`);
+  expect(one.body).toMatchObject({ session: { nodes: 1 }, paths: ['/services/held/a'] });
+  expect((await http.delete(`/sessions/${session}?reason=test`)).body.nodes).toBe(1);
+  expect(await stateOf('held')).toEqual([]);
+  expect((await http.ask(`/sessions/${session}`)).status).toBe(404);
+});
+
+test('the member says how it is, and who the others are', async () => {
+  expect((await http.ask('/status')).body).toMatchObject({ name: 'a', hasQuorum: true });
+  expect((await http.ask('/members')).body.members).toMatchObject([{ name: 'a', role: 'leader' }]);
+});
+
+test('who is drained is listed, and what was done stands in the audit', async () => {
+  const place = '/services/ops/instances/a/override';
+  await http.put(`${place}?who=ann`, { action: 'deregister', reason: 'broken' });
+  const { overrides } = (await http.ask('/overrides?service=ops')).body;
+  expect(overrides).toMatchObject([{ service: 'ops', id: 'a', override: { who: 'ann' } }]);
+  const { entries } = (await http.ask('/audit?limit=1')).body;
+  expect(entries).toMatchObject([{ action: 'deregister', subject: 'ops/a', why: 'broken' }]);
+  const refused = await http.put('/services/ops/instances/a', { port: 1 });
+  expect(refused).toMatchObject({ status: 403, body: { code: 'DENIED' } });
+});
+
+test('a script gets one instance that is UP, by weight', async () => {
+  await http.put('/services/pool/instances/a', { port: 1, address: 'h', weight: 300 });
+  await http.put('/services/pool/instances/b', { port: 2, address: 'h', weight: 100 });
+  await http.put('/services/pool/instances/c', { port: 3, address: 'h', state: 'STARTING' });
+  const picked = await Promise.all(
+    Array.from({ length: 200 }, () => http.ask('/services/pool/pick')),
+  );
+  const count = (id: string) => picked.filter(({ body }) => body.id === id).length;
+  expect(count('a') + count('b')).toBe(200);
+  expect(count('a')).toBeGreaterThan(count('b'));
+  expect(count('b')).toBeGreaterThan(10);
+  const headers = { accept: 'text/plain' };
+  const url = await http.ask('/services/pool/pick', { headers });
+  expect(url.body).toMatch(/^http:\/\/h:[12]\n$/);
+  const nobody = await http.ask('/services/pool/pick?zone=elsewhere');
+  expect(nobody).toMatchObject({ status: 404, body: { code: 'NO_INSTANCE' } });
+});
+
+test('settings are read, changed and sent back, and those of others are not written over', async () => {
+  const read = (await http.ask('/services/tuned/settings')).body;
+  const fields = { expected: '3' };
+  const written = await http.put('/services/tuned/settings?reason=x', { ...read, fields });
+  expect(written).toMatchObject({ status: 200, body: { fields } });
+  const late = await http.put('/services/tuned/settings', { ...read, fields: { expected: '4' } });
+  expect(late).toMatchObject({ status: 412, body: { code: 'BAD_VERSION' } });
+  const seen = { 'if-match': written.headers.get('etag')! };
+  expect((await http.put('/services/tuned/settings', { fields: {} }, seen)).status).toBe(200);
+  expect((await http.put('/services/tuned/settings', { fields: {} }, seen)).status).toBe(412);
+  expect((await http.put('/services/tuned/settings', { fields: {} })).status).toBe(200);
+});
+
+test('why an instance left is said in a sentence, with what to do', async () => {
+  await http.put('/services/gone/instances/a', { port: 1 });
+  await http.delete('/services/gone/instances/a?reason=old');
+  const { departures } = (await http.ask('/services/gone/why?id=a')).body;
+  expect(departures).toMatchObject([{ id: 'a', reason: 'deregistered', why: 'old' }]);
+  expect(departures[0].text).toMatch(/\bold\b/);
+  expect(departures[0].advice).toMatchInlineSnapshot(
+    `"ask ip:127.0.0.1; see also \`rollcall events audit\`"`,
+  );
+});
+
+test('what has happened, who calls, and how calls go is answered', async () => {
+  expect((await http.ask('/events?last=1h')).body.events.length).toBeGreaterThan(0);
+  expect((await http.ask('/callers')).body).toMatchObject({ member: 'a' });
+  expect((await http.ask('/calls?service=web')).body).toMatchObject({ silent: [] });
+});
+
+test('a lock is shown with its holder and those who wait', async () => {
+  const client = connect([http.harness.address], { label: 'job 7' });
+  const held = await client.lock('/locks/backup').acquire();
+  const waiting = client.lock('/locks/backup').acquire();
+  while ((await locks())[0].waiting === 0) await new Promise((resolve) => setTimeout(resolve, 20));
+  const [lock] = await locks();
+  expect(lock).toMatchObject({ name: 'backup', fencingToken: held.fencingToken });
+  expect(lock.holder).toContain('job 7');
+  await held.release();
+  await (await waiting).release();
+  await client.close();
+  expect(await locks()).toMatchObject([{ holder: '', waiting: 0 }]);
+});
+
+const locks = async () => (await http.ask('/locks')).body.locks;

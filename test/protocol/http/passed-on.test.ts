@@ -1,0 +1,48 @@
+/** Goal: until rules are enforced, nobody reads or changes values from elsewhere, whatever stands between him and the member. */
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { HttpHarness } from '../../support/doors/http/asking.js';
+
+let http: HttpHarness;
+let host: string;
+beforeAll(async () => {
+  http = await HttpHarness.start();
+  host = new URL(http.base).host;
+  await http.put('/values/secret', 'nobody else');
+});
+afterAll(() => http.stop());
+
+/** As it stands on the wire. */
+async function raw(first: string, headers: readonly string[]): Promise<string> {
+  const [name, port] = host.split(':');
+  const socket = connect(Number(port), name).setEncoding('utf8');
+  await once(socket, 'connect');
+  socket.write([first, ...headers, 'connection: close', '', ''].join('\r\n'));
+  let text = '';
+  for await (const more of socket) text += more;
+  return text;
+}
+
+const READ = 'GET /api/v1/values/secret HTTP/1.1';
+
+test('who asks on the machine itself reads values, under any name that it has there', async () => {
+  const port = host.split(':')[1];
+  for (const own of [host, `localhost:${port}`, 'localhost:9000', `[::1]:${port}`])
+    expect(await raw(READ, [`host: ${own}`])).toMatch(/^HTTP\/1.1 200 .*nobody else$/s);
+});
+
+test.each([
+  ['keeps the address that was asked', READ, () => ['host: 203.0.113.9']],
+  ['says only that it is there', READ, () => [`host: ${host}`, 'via: 1.1 proxy']],
+  ['names the client in its own way', READ, () => [`host: ${host}`, 'x-real-ip: 203.0.113.7']],
+  ['names the protocol alone', READ, () => [`host: ${host}`, 'x-forwarded-proto: https']],
+  ['says nothing, and speaks HTTP/1.0', READ.replace('1.1', '1.0'), () => [`host: ${host}`]],
+  [
+    'says nothing, and a page asks',
+    READ,
+    () => [`host: ${host}`, 'referer: https://a.example/ui/'],
+  ],
+])('values are not shown through a proxy that %s', async (_, first, headers) => {
+  expect(await raw(first, headers())).toMatch(/^HTTP\/1.1 403 .*"code":"DENIED"/s);
+});

@@ -1,0 +1,89 @@
+/** Goal: Prometheus takes every answer, finds everybody that is registered, and holds up nobody who leaves. */
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import { PAGE_NODES_MAX } from '../../../src/types/limits.js';
+import { HttpHarness } from '../../support/doors/http/asking.js';
+
+let http: HttpHarness;
+beforeAll(async () => {
+  http = await HttpHarness.start();
+});
+afterAll(() => http.stop());
+
+const keep = (place: string, body: object) => {
+  const [service, id] = place.split('/');
+  return http.put(`/services/${service}/instances/${id}?ttl=60s`, body);
+};
+
+interface Group {
+  readonly targets: readonly string[];
+  readonly labels: Readonly<Record<string, string>>;
+}
+
+const targetsOf = (groups: readonly Group[]) => groups.flatMap(({ targets }) => targets);
+
+test('no service, and one that nobody has registered, are an empty list', async () => {
+  for (const query of ['', '?service=nobody'])
+    expect(await http.ask(`/prometheus${query}`)).toMatchObject({ status: 200, body: [] });
+});
+
+test('everybody is a target, with all that is known as text in labels that vanish by themselves', async () => {
+  const tags = { 'app-version': '2', größe: 'x', team: 'a "b"\n' };
+  const ports = { metrics: 9100, 'admin-ui': 81 };
+  await keep('web/a', { address: '10.0.0.1', port: 80, zone: 'z1', tags, ports });
+  await keep('web/b', { address: 'fd00::2', port: 80, state: 'DRAINING' });
+  await keep('api/a', { address: '10.0.0.3', port: 81, state: 'DOWN' });
+  const { headers, body } = await http.ask('/prometheus');
+  expect(headers.get('content-type')).toBe('application/json');
+  expect(headers.get('content-encoding')).toBeNull();
+  expect(targetsOf(body)).toEqual(['10.0.0.3:81', '10.0.0.1:9100', '[fd00::2]:80']);
+  for (const group of body as readonly Group[]) {
+    expect(Object.keys(group)).toEqual(['targets', 'labels']);
+    for (const [name, value] of Object.entries(group.labels)) {
+      expect(name).toMatch(/^__meta_rollcall_[a-zA-Z0-9_]+$/);
+      expect(value).toBeTypeOf('string');
+    }
+  }
+  expect(body[1].labels).toMatchObject({
+    __meta_rollcall_service: 'web',
+    __meta_rollcall_id: 'a',
+    __meta_rollcall_state: 'UP',
+    __meta_rollcall_port: '80',
+    __meta_rollcall_port_admin_ui: '81',
+    __meta_rollcall_tag_app_version: '2',
+    __meta_rollcall_tag_team: 'a "b"\n',
+  });
+  const one = await http.ask('/prometheus?service=api');
+  expect(targetsOf(one.body)).toEqual(['10.0.0.3:81']);
+});
+
+test('more services than one page names are all there', async () => {
+  const names = Array.from({ length: PAGE_NODES_MAX + 1 }, (_, i) => `many-${i}`);
+  const client = connect(http.harness.address);
+  for (let from = 0; from < names.length; from += 200)
+    await client.transact((t) => {
+      for (const name of names.slice(from, from + 200)) {
+        const data = JSON.stringify({ name, id: 'a', address: 'h', port: 1 });
+        t.create(`/services/${name}`);
+        t.create(`/services/${name}/a`, data);
+      }
+    });
+  await client.close();
+  const { body } = await http.ask('/prometheus');
+  const found = (body as readonly Group[]).map(({ labels }) => labels.__meta_rollcall_service);
+  expect(found).toEqual(expect.arrayContaining(names));
+}, 60_000);
+
+test('a server that leaves does not wait until Prometheus asks again', async () => {
+  await keep('scraped/a', { port: 1 });
+  for (let times = 0; times < 3; times++) {
+    await http.ask('/prometheus?service=scraped');
+    await new Promise((resolve) => setTimeout(resolve, 400));
+  }
+  const { body } = await keep('scraped/a', { port: 1, state: 'DRAINING' });
+  expect(body.drainWaitMs).toBe(250);
+}, 30_000);
+
+test('a name that no service can have is refused', async () => {
+  expect(await http.ask('/prometheus?service=a%2Fb')).toMatchObject({ status: 400 });
+});

@@ -1,0 +1,93 @@
+/** Goal: over HTTP everybody may do what docs/access.md gives him, and nothing else. */
+import { createHash } from 'node:crypto';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { tokenText } from '../../../src/codec/token.js';
+import type { AccessRule } from '../../../src/gen/index.js';
+import { services } from '../../../src/rpc/definitions.js';
+import type { Outgoing } from '../../../src/rpc/shapes.js';
+import { HttpHarness } from '../../support/doors/http/asking.js';
+
+const SECRET = 's'.repeat(43);
+const hash = createHash('sha256').update(SECRET).digest('hex');
+const ROLES = {
+  admin: ['admin /'],
+  reader: ['read web'],
+  server: ['register web'],
+  operator: ['operate web'],
+  keeper: ['read /config', 'write /config'],
+} as const;
+type Who = keyof typeof ROLES;
+
+const shown = (who: string) => ({ authorization: `Bearer ${tokenText(who, SECRET)}` });
+
+let http: HttpHarness;
+const set = (rule: Outgoing<AccessRule>, headers = {}) => {
+  const asked = { rule, acceptStrangersAsMembers: true, acceptLosses: true };
+  return http.harness.call(services.Access.SetRule, asked, headers);
+};
+beforeAll(async () => {
+  http = await HttpHarness.start();
+  await http.put('/values/config/limits?parents=true', '5');
+  const other = { service: 'web', id: 'other', address: 'h', port: 1, static: true };
+  await http.harness.call(services.Catalog.Register, other);
+  await set({ kind: 'token', name: 'admin', roles: ['admin'], hash });
+  for (const [name, grants] of Object.entries(ROLES).slice(1)) {
+    await set({ kind: 'role', name, grants }, shown('admin'));
+    await set({ kind: 'token', name, roles: [name], hash }, shown('admin'));
+  }
+  await set({ kind: 'mode', mode: 'enforce' }, shown('admin'));
+});
+afterAll(() => http.stop());
+
+const drain = JSON.stringify({ action: 'drain', reason: 'test' });
+const OVERRIDE = '/services/web/instances/none/override';
+
+/** By hand from docs/access.md: who may. Whoever sits at the member's own machine has no more than others. */
+test.each<[string, string, readonly Who[], string?]>([
+  ['GET', '/services/web', ['admin', 'reader']],
+  ['GET', '/services/web/pick', ['admin', 'reader']],
+  ['GET', '/services/web/settings', ['admin', 'reader']],
+  ['PUT', '/services/web/instances/mine', ['admin', 'server'], '{"port":2}'],
+  ['PUT', OVERRIDE, ['admin', 'operator'], drain],
+  ['DELETE', `${OVERRIDE}?reason=done`, ['admin', 'operator']],
+  ['PUT', '/services/web/settings', ['admin', 'operator'], '{}'],
+  ['GET', '/values/config/limits', ['admin', 'keeper']],
+  ['GET', '/values/config/limits?history=true', ['admin', 'keeper']],
+  ['PUT', '/values/config/limits', ['admin', 'keeper'], '6'],
+  ['GET', '/callers', ['admin']],
+  ['GET', '/events', ['admin']],
+  ['GET', '/status', ['admin', 'reader', 'server', 'operator', 'keeper']],
+])('%s %s', async (method, path, allowed, body) => {
+  const statuses = new Map<string, number>();
+  for (const who of Object.keys(ROLES)) {
+    const answer = await http.ask(path, { method, headers: shown(who), ...(body && { body }) });
+    statuses.set(who, answer.status);
+  }
+  const expected = Object.keys(ROLES).map((who) => {
+    return [who, allowed.some((one) => one === who) ? 200 : 403] as const;
+  });
+  expect(statuses).toEqual(new Map(expected));
+  const nobody = await http.ask(path, { method, ...(body && { body }) });
+  expect(nobody).toMatchObject({ status: 401, body: { code: 'UNAUTHENTICATED' } });
+});
+
+test('a caller without the right hears that first, whatever else is wrong with the question', async () => {
+  const statusOf = async (who: Who) =>
+    (await http.ask('/events?last=junk', { headers: shown(who) })).status;
+  expect([await statusOf('reader'), await statusOf('admin')]).toEqual([403, 400]);
+});
+
+test('a stream ends when the rules change, and its reader goes on where he was', async () => {
+  const events = await http.follow('/services/web', shown('reader'));
+  onTestFinished(() => events.close());
+  await events.next('snapshot');
+  await set({ kind: 'role', name: 'spare', grants: ['read spare'] }, shown('admin'));
+  expect((await events.next('problem'))!.data).toMatchObject({ retryable: true });
+  const again = await http.follow('/services/web', {
+    ...shown('reader'),
+    'last-event-id': events.lastId,
+  });
+  again.close();
+  await set({ kind: 'role', name: 'reader', grants: ['read spare'] }, shown('admin'));
+  await expect(http.follow('/services/web', shown('reader'))).rejects.toThrow(/DENIED/);
+});

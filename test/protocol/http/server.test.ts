@@ -1,0 +1,62 @@
+import { connect } from 'node:net';
+import { expect, onTestFinished, test } from 'vitest';
+import { createRoutes, openHttpDoor } from '../../../src/doors/http/server.js';
+import type { OpenDoor } from '../../../src/server/door.js';
+import type { ServiceStatus } from '../../../src/server/service.js';
+import { memberWith } from '../../support/doors/member.js';
+
+async function startDoor(status: Partial<ServiceStatus>): Promise<OpenDoor> {
+  const door = await openHttpDoor(memberWith(status));
+  onTestFinished(() => door.close(0));
+  return door;
+}
+
+test('readyz follows the quorum, livez does not', async () => {
+  const routes = (hasQuorum: boolean) => createRoutes(memberWith({ hasQuorum })).app;
+  expect((await routes(true).request('/readyz')).status).toBe(200);
+  expect((await routes(false).request('/readyz')).status).toBe(503);
+  expect((await routes(false).request('/livez')).status).toBe(200);
+});
+
+test('a member in quarantine is not ready, and lives', async () => {
+  const routes = createRoutes(memberWith({ hasQuorum: true, isQuarantined: true })).app;
+  expect((await routes.request('/readyz')).status).toBe(503);
+  expect((await routes.request('/livez')).status).toBe(200);
+});
+
+test('metrics come in the text format that Prometheus reads', async () => {
+  const member = memberWith({});
+  member.metrics.request('Tree.Get', 'OK', 0.001);
+  const response = await createRoutes(member).app.request('/metrics');
+  expect(response.headers.get('content-type')).toContain('text/plain; version=0.0.4');
+  expect(await response.text()).toContain('rollcall_requests_total{method="Tree.Get",code="OK"} 1');
+});
+
+test('a free port is taken when asked, and told', async () => {
+  const door = await startDoor({ hasQuorum: true });
+  expect(door.address).toMatch(/^127\.0\.0\.1:[1-9]\d*$/);
+  expect((await fetch(`http://${door.address}/readyz`)).status).toBe(200);
+});
+
+test('the process that a member lives in keeps its own Response', async () => {
+  const door = await startDoor({});
+  expect(await fetch(`http://${door.address}/livez`)).toBeInstanceOf(Response);
+});
+
+test('a port in use is an error of the start, not a crash', async () => {
+  const door = await startDoor({});
+  await expect(openHttpDoor(memberWith({}, door.address))).rejects.toMatchObject({
+    code: 'EADDRINUSE',
+  });
+});
+
+test('closing does not wait for a client that says nothing', async () => {
+  const door = await startDoor({});
+  const [host, port] = door.address.split(':');
+  const socket = connect(Number(port), host);
+  const closed = new Promise<void>((resolve) => socket.once('close', () => resolve()));
+  await new Promise<void>((resolve) => socket.once('connect', resolve));
+  socket.write('GET /livez HTTP/1.1\r\n');
+  await door.close(20);
+  await closed;
+});

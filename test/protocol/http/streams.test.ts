@@ -1,0 +1,203 @@
+/** Goal: whoever follows a service or a value over HTTP hears of every change, also after he was away, and harms nobody by not reading. */
+import { connect } from 'node:net';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { instanceText } from '../../../src/doors/http/routes/instance-text.js';
+import { Waiters } from '../../../src/doors/web/bounds.js';
+import { instanceMessage } from '../../../src/rpc/convert.js';
+import { toJson } from '../../../src/rpc/json.js';
+import { asRevision } from '../../../src/types/ids.js';
+import type { Instance } from '../../../src/types/instance.js';
+import { HTTP_WAITING_MAX } from '../../../src/types/limits.js';
+import { until } from '../../support/drill.js';
+import { type Events, HttpHarness } from '../../support/doors/http/asking.js';
+
+let http: HttpHarness;
+beforeAll(async () => {
+  http = await HttpHarness.start();
+});
+afterAll(() => http.stop());
+
+async function follow(path: string, lastId?: string): Promise<Events> {
+  const events = await http.follow(path, lastId === undefined ? {} : { 'last-event-id': lastId });
+  onTestFinished(() => events.close());
+  return events;
+}
+
+const register = (place: string, port = 1, said = {}) =>
+  http.put(`/services/${place.replace('/', '/instances/')}`, { port, ...said });
+const leave = (place: string) =>
+  http.delete(`/services/${place.replace('/', '/instances/')}?reason=test`);
+
+test('a service is followed from who is there to who joins, changes and leaves', async () => {
+  await register('web/a');
+  const events = await follow('/services/web');
+  const first = await events.next('snapshot');
+  expect(first!.data).toMatchObject({ instances: [{ id: 'a', state: 'UP' }], marked: false });
+  await register('web/b');
+  const joined = await events.next('changes');
+  expect(joined!.data.changes).toMatchObject([{ type: 'JOIN', instance: { id: 'b' } }]);
+  await register('web/b', 1, { state: 'DRAINING' });
+  const drained = await events.next('changes');
+  expect(drained!.data.changes).toMatchObject([{ type: 'CHANGE', instance: { id: 'b' } }]);
+  await leave('web/b');
+  const left = await events.next('changes');
+  expect(left!.data.changes).toMatchObject([{ type: 'LEAVE', reason: 'deregistered' }]);
+});
+
+test('a reader who has just come is told of the first change alone, whatever happened elsewhere before', async () => {
+  await register('quiet/a');
+  await register('elsewhere/a');
+  const events = await follow('/services/quiet');
+  await events.next('settings');
+  await register('quiet/b');
+  expect(await events.next()).toMatchObject({
+    event: 'changes',
+    data: { changes: [{ type: 'JOIN', instance: { id: 'b' } }] },
+  });
+});
+
+test('who comes again hears of what he has missed, and of nothing else', async () => {
+  await register('missed/a');
+  const before = await follow('/services/missed');
+  const { id } = (await before.next('snapshot'))!;
+  before.close();
+  await register('missed/b');
+  await register('missed/c');
+  const again = await follow('/services/missed', id);
+  const missed = [await again.next(), await again.next()];
+  expect(missed.map((event) => event!.data.changes[0].instance.id)).toEqual(['b', 'c']);
+  again.close();
+  const nothing = await follow('/services/missed', again.lastId);
+  await register('missed/d');
+  expect((await nothing.next('changes'))!.data.changes[0].instance.id).toBe('d');
+});
+
+test('who comes with what is too old, or of another history, gets a marked snapshot', async () => {
+  await register('gap/a');
+  const { id } = (await (await follow('/services/gap')).next())!;
+  const [history] = id.split(':');
+  const old = await follow('/services/gap', `${history}:1`);
+  expect((await old.next())!.data).toMatchObject({ marked: true, otherHistory: false });
+  const other = await follow('/services/gap', 'elsewhere.1:5');
+  expect((await other.next())!.data).toMatchObject({ marked: true, otherHistory: true });
+  await expect(follow('/services/gap', 'nonsense')).rejects.toThrow(/last-event-id/);
+});
+
+test('with a filter an instance joins and leaves as it passes', async () => {
+  await register('sieve/a', 1, { zone: 'x' });
+  await register('sieve/b', 1, { zone: 'y' });
+  const events = await follow('/services/sieve?zone=x&state=up');
+  expect((await events.next())!.data.instances).toMatchObject([{ id: 'a' }]);
+  await register('sieve/b', 2, { zone: 'y' });
+  await register('sieve/a', 1, { zone: 'x', state: 'DRAINING' });
+  const left = (await events.next('changes'))!.data.changes;
+  expect(left).toMatchObject([{ type: 'LEAVE', reason: 'filtered', instance: { id: 'a' } }]);
+  await register('sieve/a', 1, { zone: 'x' });
+  expect((await events.next('changes'))!.data.changes).toMatchObject([{ type: 'JOIN' }]);
+});
+
+test('the settings of a service come with it, and when they change', async () => {
+  const events = await follow('/services/set');
+  await events.next('settings');
+  const { harness } = http;
+  await harness.call(
+    (await import('../../../src/rpc/definitions.js')).services.Catalog.SetService,
+    {
+      service: 'set',
+      settings: { fields: { expected: '3' } },
+    },
+  );
+  expect((await events.next('settings'))!.data.fields).toEqual({ expected: '3' });
+});
+
+test('a value is followed, and all that is below it, without a gap', async () => {
+  await http.put('/values/flag', 'on');
+  const events = await follow('/values/flag');
+  const textOf = (node: { data: string }) => Buffer.from(node.data, 'base64').toString();
+  expect(textOf((await events.next('snapshot'))!.data.nodes[0].node)).toBe('on');
+  await http.put('/values/flag', 'off');
+  const changed = await events.next('events');
+  expect(textOf(changed!.data.events[0].node)).toBe('off');
+  events.close();
+  await http.put('/values/flag', 'on again');
+  await http.put('/values/flag/deep', 'x');
+  const all = await follow('/values/flag?recursive=true', events.lastId);
+  expect(textOf((await all.next())!.data.events[0].node)).toBe('on again');
+  expect((await all.next())!.data.events[0].node.path).toBe('/flag/deep');
+});
+
+test('who wants to follow what cannot be hears why at once', async () => {
+  await expect(http.follow('/services/%00')).rejects.toThrow(/INVALID_ARGUMENT/);
+});
+
+test('who may not read a value gets no stream', async () => {
+  const headers = { 'x-forwarded-for': '10.1.1.1' };
+  await expect(http.follow('/values/flag', headers)).rejects.toThrow(/DENIED/);
+});
+
+test('a reader hears every few seconds that the member lives', { timeout: 20_000 }, async () => {
+  const events = await follow('/values/alive');
+  const before = (await events.next('snapshot'))!.id;
+  void events.next();
+  await until(() => events.signsOfLife > 0, 'a sign of life comes');
+  expect(Number(events.lastId.split(':')[1])).toBeGreaterThanOrEqual(Number(before.split(':')[1]));
+});
+
+test('readers that never read hold nobody up, and are let go when they leave', async () => {
+  const { connections } = http.harness.member.service;
+  await http.put('/values/busy', '');
+  const port = Number(new URL(http.base).port);
+  const sockets = Array.from({ length: 20 }, () => connect(port, '127.0.0.1'));
+  for (const socket of sockets) {
+    socket.pause();
+    socket.write('GET /api/v1/values/busy?watch=true HTTP/1.1\r\nhost: localhost\r\n\r\n');
+  }
+  const events = await follow('/values/busy');
+  await events.next('snapshot');
+  const large = 'x'.repeat(500_000);
+  for (let i = 0; i < 20; i++) {
+    await http.put('/values/busy', `${i}${large}`);
+    expect((await events.next('events'))!.data.events).toHaveLength(1);
+  }
+  expect(connections.unread.used).toBeGreaterThan(0);
+  expect(connections.unread.used).toBeLessThan(20 * 2_000_000);
+  for (const socket of sockets) socket.destroy();
+  await until(() => connections.unread.used === 0, 'nothing is owed any more');
+});
+
+test('who leaves is forgotten, and the member ends although somebody follows', async () => {
+  const own = await HttpHarness.start();
+  const events = await own.follow('/services/last');
+  await events.next('snapshot');
+  const ended = events.next('problem').catch(() => undefined);
+  await own.stop();
+  expect((await ended)?.data).toMatchObject({ code: 'UNAVAILABLE', retryable: true });
+});
+
+test('there is an end to how many may wait, nobody takes all places, and whoever leaves makes room', () => {
+  const waiters = new Waiters();
+  const socket = { setTimeout: () => socket as never };
+  const enter = (address: string) => waiters.enter(socket, [`ip:${address}`]);
+  const leaving: (() => void)[] = [];
+  const fill = () => {
+    while (leaving.length <= HTTP_WAITING_MAX) leaving.push(enter('10.0.0.1'));
+  };
+  expect(fill).toThrow(/OVERLOADED/);
+  expect(leaving.length).toBeGreaterThan(HTTP_WAITING_MAX / 2);
+  expect(() => enter('10.0.0.2')).not.toThrow();
+  for (const leave of leaving.splice(0, 10)) leave();
+  expect(() => enter('10.0.0.1')).not.toThrow();
+});
+
+test('an instance as text says what the message of the API says', async () => {
+  const revision = asRevision(5);
+  const instance: Instance = {
+    ...{ service: 'web', id: 'a', address: 'h', port: 1, protocol: 'http', url: 'http://h:1' },
+    ...{ weight: 100, zone: 'z', tags: { a: 'b' }, state: 'UP', sequence: 1, ordinal: 0 },
+    ...{ revision, createRevision: revision, incarnation: revision, ports: { m: 2 } },
+    ...{ basePath: '', overridden: false, registeredAt: 7 },
+  };
+  const override = { action: 'drain', who: 'a', reason: 'b', until: 0, revision } as const;
+  for (const one of [instance, { ...instance, override, suspect: true as const }])
+    expect(JSON.parse(instanceText(one))).toEqual(toJson('Instance', instanceMessage(one)));
+});

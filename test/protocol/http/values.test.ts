@@ -1,0 +1,153 @@
+/** Goal: whoever has nothing but HTTP keeps values, never writes over what he has not seen, and finds out what was there. */
+import { once } from 'node:events';
+import { request } from 'node:http';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { mentioning } from '../../support/errors.js';
+import { HttpHarness } from '../../support/doors/http/asking.js';
+
+let http: HttpHarness;
+beforeAll(async () => {
+  http = await HttpHarness.start();
+});
+afterAll(() => http.stop());
+
+test('a value is written, read as it is, and deleted', async () => {
+  const path = '/values/config/limits';
+  expect(await http.put(path, 'max=5')).toMatchObject({ status: 409, body: { code: 'NO_PARENT' } });
+  const first = await http.put(`${path}?parents=true`, 'max=5');
+  expect(first).toMatchObject({ status: 200, body: { path: '/config/limits', version: 0 } });
+  const read = await http.ask(path);
+  expect(read.body).toBe('max=5');
+  expect(read.headers.get('etag')).toBe(`"${first.body.revision}"`);
+  expect(read.headers.get('content-type')).toBe('text/plain; charset=utf-8');
+  const headers = { 'if-none-match': read.headers.get('etag')! };
+  expect((await http.ask(path, { headers })).status).toBe(304);
+  expect((await http.put(path, 'max=6')).body.version).toBe(1);
+  expect(await http.delete(path)).toMatchObject({ status: 200, body: { nodes: 1 } });
+  expect(await http.ask(path)).toMatchObject({ status: 404, body: { code: 'NO_NODE' } });
+});
+
+test('a value is any bytes, and never runs in a browser', async () => {
+  const bytes = new Uint8Array([0xff, 0, 1, 0x0a]);
+  await http.ask('/values/bytes', { method: 'PUT', body: bytes });
+  const response = await fetch(`${http.base}/api/v1/values/bytes`);
+  expect(new Uint8Array(await response.arrayBuffer())).toEqual(bytes);
+  expect(response.headers.get('content-type')).toBe('application/octet-stream');
+  await http.put('/values/page', '<script>alert(1)</script>');
+  const page = await http.ask('/values/page');
+  expect(page.headers.get('content-type')).toBe('text/plain; charset=utf-8');
+  expect(page.headers.get('x-content-type-options')).toBe('nosniff');
+});
+
+describe('whoever says what he has seen', () => {
+  test('writes over that and nothing else', async () => {
+    const first = await http.put('/values/seen', '1');
+    const seen = { 'if-match': first.headers.get('etag')! };
+    expect((await http.put('/values/seen', '2', seen)).status).toBe(200);
+    const late = await http.put('/values/seen', '3', seen);
+    expect(late).toMatchObject({ status: 412, body: { code: 'BAD_VERSION' } });
+    expect((await http.delete('/values/seen', seen)).status).toBe(412);
+    expect((await http.ask('/values/seen')).body).toBe('2');
+  });
+
+  test('makes only what is new', async () => {
+    const isNew = { 'if-none-match': '*' };
+    expect((await http.put('/values/new', '1', isNew)).status).toBe(200);
+    expect(await http.put('/values/new', '2', isNew)).toMatchObject({
+      status: 412,
+      body: { code: 'NODE_EXISTS' },
+    });
+  });
+});
+
+test('what a value was is found with who wrote it, and why', async () => {
+  const first = await http.put('/values/past?who=ann&reason=first', 'old');
+  await http.put('/values/past', 'new');
+  const { body } = await http.ask('/values/past?history=true');
+  expect(body.values).toHaveLength(2);
+  expect(body.values[1]).toMatchObject({
+    revision: first.body.revision,
+    reason: 'first',
+    who: expect.stringContaining('ann'),
+    data: Buffer.from('old').toString('base64'),
+  });
+  expect((await http.ask(`/values/past?at=${first.body.revision}`)).body).toBe('old');
+  expect((await http.ask('/values/past?at=1')).status).toBe(404);
+});
+
+test('what is below a value is listed in pages, and deleted with it', async () => {
+  for (const name of ['a', 'b', 'c%20d'])
+    await http.put(`/values/folder/${name}?parents=true`, name);
+  const page = await http.ask('/values/folder?list=true&limit=2');
+  expect(page.body.nodes.map(({ path }: { path: string }) => path)).toEqual([
+    '/folder/a',
+    '/folder/b',
+  ]);
+  const rest = await http.ask(`/values/folder?list=true&after=${page.body.nextAfter}`);
+  expect(rest.body.nodes).toMatchObject([{ path: '/folder/c d', stat: { version: 0 } }]);
+  expect((await http.ask('/values?list=true')).body.nodes.length).toBeGreaterThan(0);
+  expect((await http.delete('/values/folder')).body.code).toBe('NOT_EMPTY');
+  expect((await http.delete('/values/folder?recursive=true')).body.nodes).toBe(4);
+});
+
+test('who makes a value at the same time as others is neither refused nor lost', async () => {
+  const answers = await Promise.all(
+    Array.from({ length: 20 }, (_, i) => http.put(`/values/x/y/${i % 4}?parents=true`, `${i}`)),
+  );
+  expect(answers.map(({ status }) => status)).toEqual(answers.map(() => 200));
+  expect((await http.ask('/values/x/y?list=true')).body.nodes).toHaveLength(4);
+});
+
+describe('until access rules are enforced', () => {
+  test('values are shown to nobody elsewhere', async () => {
+    await http.put('/values/secret', 'x');
+    const headers = { 'x-forwarded-for': '10.1.1.1' };
+    const answer = await http.ask('/values/secret', { headers });
+    expect(answer).toMatchObject({ status: 403, body: { code: 'DENIED' } });
+    expect((await http.put('/values/secret', 'y', headers)).status).toBe(403);
+    expect((await http.ask('/services', { headers })).status).toBe(200);
+  });
+});
+
+test.each([
+  ['/values/a%2Fb', ['/']],
+  ['/values/%zz', []],
+  ['/values/a//b', []],
+  ['/values/a?at=x', ['at', 'x']],
+  ['/values/a?lst=true', ['lst']],
+  ['/values/a?limit=3', ['list=true']],
+  ['/values/a?list=yes', ['list', 'yes']],
+  ['/values/a?list=true&history=true', ['list', 'history']],
+])('bad input is refused by name: %s', async (path, mentions) => {
+  const answer = await http.ask(path);
+  expect(answer).toMatchObject({ status: 400, body: { code: 'INVALID_ARGUMENT' } });
+  expect(answer.body.detail).toEqual(mentioning(...mentions));
+  expect(answer.body.detail).toMatchSnapshot();
+});
+
+test('a value above the bound is refused, and the member reads no more of it', async () => {
+  const answer = await http.put('/values/large', 'x'.repeat(2 * 1024 * 1024));
+  expect(answer).toMatchObject({ status: 413, body: { code: 'TOO_LARGE' } });
+});
+
+test('an address never leads to what is above it', async () => {
+  await http.put('/values/above/below?parents=true', 'kept');
+  const { hostname, port } = new URL(http.base);
+  for (const name of ['..', '%2e%2e', '.%2E']) {
+    // `fetch` would follow them itself.
+    const path = `/api/v1/values/above/other/${name}/below`;
+    const asked = request({ hostname, port, path, method: 'DELETE' }).end();
+    const [{ statusCode }] = await once(asked, 'response');
+    expect(statusCode).toBe(400);
+  }
+  expect((await http.ask('/values/above/below')).body).toBe('kept');
+});
+
+test('a body that is nested without end is refused as what it is', async () => {
+  const deep = '['.repeat(30_000) + ']'.repeat(30_000);
+  for (const name of ['revision', 'fields'])
+    expect(await http.put('/services/web/settings', `{"${name}":${deep}}`)).toMatchObject({
+      status: 400,
+      body: { code: 'INVALID_ARGUMENT' },
+    });
+});

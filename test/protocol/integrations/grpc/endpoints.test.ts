@@ -1,0 +1,71 @@
+/** What a balancing policy of the application's own sees of the roll, in both generations of grpc-js. */
+import type { experimental } from '@grpc/grpc-js';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { installResolver, type RollEndpoint } from '../../../../src/integrations/grpc/index.js';
+import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+import {
+  createCaller,
+  GENERATIONS,
+  type GrpcJs,
+  type NamedServer,
+  startServer,
+} from '../../../support/integrations/grpc/support.js';
+
+const POLICY = 'looks_at_endpoints';
+
+/** Round robin that shows what it was given. */
+function registerPolicy(grpc: GrpcJs, show: (endpoints: readonly RollEndpoint[]) => void): void {
+  class Config implements experimental.TypedLoadBalancingConfig {
+    getLoadBalancerName = () => POLICY;
+    toJsonObject = () => ({ [POLICY]: {} });
+    static createFromJson = () => new Config();
+  }
+  class Policy extends grpc.experimental.ChildLoadBalancerHandler {
+    override updateAddressList(
+      ...args: Parameters<experimental.LoadBalancer['updateAddressList']>
+    ) {
+      const [given, , ...rest] = args;
+      const list = 'ok' in given ? (given.ok ? given.value : []) : given;
+      show(list as unknown as readonly RollEndpoint[]);
+      const config = grpc.experimental.parseLoadBalancingConfig({ round_robin: {} });
+      return super.updateAddressList(given, config, ...rest);
+    }
+  }
+  grpc.experimental.registerLoadBalancerType(POLICY, Policy, Config);
+}
+
+describe.each(GENERATIONS)('with %s', (_name, grpc) => {
+  let cluster: TestCluster;
+  let server: NamedServer;
+
+  beforeEach(async () => {
+    cluster = await startTestCluster({ members: 1 });
+    server = await startServer('a');
+  });
+
+  afterEach(async () => {
+    await cluster.close();
+    await server[Symbol.asyncDispose]();
+  });
+
+  test('each endpoint carries its instance, once, whatever its weight', async () => {
+    const client = cluster.connect();
+    const target = { address: '127.0.0.1', port: server.port, weight: 300, zone: 'east' };
+    await client.register('web', target, { id: 'a' });
+    await client.register('web', { ...target, weight: 100, zone: 'west' }, { id: 'b' });
+    const seen: (readonly RollEndpoint[])[] = [];
+    registerPolicy(grpc, (endpoints) => seen.push(endpoints));
+    installResolver(client, { grpc });
+    const config = JSON.stringify({ loadBalancingConfig: [{ [POLICY]: {} }] });
+    const caller = createCaller(grpc, 'rollcall:///web', { 'grpc.service_config': config });
+    expect(await caller.who()).toBe('a');
+    caller[Symbol.dispose]();
+    expect(seen.at(-1)).toMatchObject([
+      {
+        addresses: [{ host: '127.0.0.1', port: server.port }],
+        instance: { id: 'a', zone: 'east', weight: 300 },
+      },
+      { instance: { id: 'b', zone: 'west', weight: 100 } },
+    ]);
+  });
+});

@@ -1,0 +1,95 @@
+/** `grpc.health.v1` of the instances, watched on behalf of a channel of either generation. */
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import type { Client } from '../../../../src/client/index.js';
+import { installResolver } from '../../../../src/integrations/grpc/index.js';
+import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+import { until } from '../../../support/drill.js';
+import {
+  type Caller,
+  createCaller,
+  GENERATIONS,
+  type NamedServer,
+  startServer,
+} from '../../../support/integrations/grpc/support.js';
+
+describe.each(GENERATIONS)('with %s', (_name, grpc) => {
+  let cluster: TestCluster;
+  let client: Client;
+  let caller: Caller;
+  const servers: NamedServer[] = [];
+
+  beforeEach(async () => {
+    cluster = await startTestCluster({ members: 1 });
+    client = cluster.connect();
+    installResolver(client, { grpc, health: true });
+    caller = createCaller(grpc, 'rollcall:///web');
+  });
+
+  afterEach(async () => {
+    caller[Symbol.dispose]();
+    await cluster.close();
+    for (const server of servers.splice(0)) await server[Symbol.asyncDispose]();
+  });
+
+  async function serve(...args: Parameters<typeof startServer>): Promise<NamedServer> {
+    const server = await startServer(...args);
+    servers.push(server);
+    await client.register('web', { address: '127.0.0.1', port: server.port }, { id: args[0] });
+    return server;
+  }
+
+  async function settled(...names: readonly string[]): Promise<void> {
+    await until(async () => {
+      const spread = await caller.spread(6).catch(() => ({}));
+      return Object.keys(spread).sort().join() === names.join();
+    }, `answers come from ${names.join()}`);
+  }
+
+  test('who says NOT_SERVING is not called until it says SERVING', async () => {
+    const a = await serve('a', { health: 'SERVING' });
+    await serve('b', { health: 'SERVING' });
+    await settled('a', 'b');
+    a.setHealth('NOT_SERVING');
+    await settled('b');
+    a.setHealth('SERVING');
+    await settled('a', 'b');
+  });
+
+  test('a server without health checks counts as serving', async () => {
+    await serve('a', { health: 'NOT_SERVING' });
+    await serve('b');
+    await settled('b');
+  });
+
+  test('when nobody serves, calls are told so', async () => {
+    await serve('a', { health: 'NOT_SERVING' });
+    await until(async () => {
+      const error = await caller.who().catch((found: unknown) => found);
+      return /\bweb\b.*\bSERVING\b/.test(String(error));
+    }, 'calls are refused');
+  });
+
+  test('a server that comes back is asked again', async () => {
+    const a = await serve('a', { health: 'NOT_SERVING' });
+    await serve('b', { health: 'SERVING' });
+    await settled('b');
+    a.cut();
+    servers.push(await startServer('a', { port: a.port, health: 'SERVING' }));
+    await settled('a', 'b');
+  });
+
+  test('only the service that was named is asked for', async () => {
+    installResolver(client, { grpc, scheme: 'named', health: { service: 'orders' } });
+    await serve('a', { health: 'SERVING' });
+    const named = createCaller(grpc, 'named:///web');
+    try {
+      await until(async () => {
+        const error = await named.who().catch((found: unknown) => found);
+        return /\bSERVING\b/.test(String(error));
+      }, 'a does not know orders');
+    } finally {
+      named[Symbol.dispose]();
+    }
+    expect(await caller.who()).toBe('a');
+  });
+});

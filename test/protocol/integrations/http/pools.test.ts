@@ -1,0 +1,61 @@
+/** Pools that were retired while requests were under way: how many are waited for. */
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import type { Instance } from '../../../../src/client/index.js';
+import { Pools } from '../../../../src/integrations/http/pools.js';
+import { RETIRED_POOLS_MAX } from '../../../../src/types/client-limits.js';
+import { until } from '../../../support/drill.js';
+import { type HttpServer, startServer } from '../../../support/integrations/http/support.js';
+
+let server: HttpServer;
+let asked = 0;
+
+beforeEach(async () => {
+  asked = 0;
+  server = await startServer('busy', () => void asked++);
+});
+
+afterEach(() => server[Symbol.asyncDispose]());
+
+const instance = (id: string, fields: Partial<Instance> = {}): Instance =>
+  ({
+    ...{ id, address: '127.0.0.1', port: server.port, protocol: 'http', basePath: '', tags: {} },
+    ...{ state: 'UP', createRevision: 1, ordinal: 0, ...fields },
+  }) as Instance;
+
+test('of too many that are still busy the oldest is cut off', async () => {
+  const pools = new Pools({}, () => {});
+  const ended: number[] = [];
+  const requests = Array.from({ length: RETIRED_POOLS_MAX + 2 }, async (_, i) => {
+    const pool = pools.poolFor(instance(`i${i}`));
+    await pool.request({ path: '/', method: 'GET' }).catch(() => ended.push(i));
+  });
+  await until(() => asked === requests.length, 'all are under way');
+  pools.keep([]);
+  await until(() => ended.length === 2, 'two are cut off');
+  expect(ended.sort()).toEqual([0, 1]);
+  await pools.destroy(null);
+  await Promise.all(requests);
+  expect(server.sockets).toBe(0);
+});
+
+test('a pool is kept while its instance is the same, and replaced when it is another', () => {
+  const pools = new Pools({}, () => {});
+  const first = pools.poolFor(instance('a', { weight: 1 }));
+  pools.keep([instance('a', { weight: 2, tags: { zone: 'z' } })]);
+  expect(pools.poolFor(instance('a'))).toBe(first);
+  for (const fields of [{ port: 1 }, { createRevision: 2 }, { protocol: 'https' }] as const) {
+    expect(pools.poolFor(instance('a', fields as Partial<Instance>))).not.toBe(first);
+  }
+  return pools.close();
+});
+
+test('a retired pool takes no new request, and another is opened in its place', async () => {
+  const pools = new Pools({}, () => {});
+  const first = pools.poolFor(instance('a'));
+  pools.keep([instance('a', { state: 'DRAINING' })]);
+  await expect(first.request({ path: '/', method: 'GET' })).rejects.toMatchObject({
+    code: expect.stringMatching(/CLOSED|DESTROYED/),
+  });
+  expect(pools.poolFor(instance('a'))).not.toBe(first);
+  await pools.close();
+});

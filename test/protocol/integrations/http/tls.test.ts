@@ -1,0 +1,65 @@
+/** Instances that speak TLS: the roll says so, whatever the URL does. */
+import { once } from 'node:events';
+import { get, type IncomingMessage } from 'node:http';
+import { createServer } from 'node:https';
+import type { AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
+import type { TLSSocket } from 'node:tls';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import {
+  createAgent,
+  createDispatcher,
+  createFetch,
+} from '../../../../src/integrations/http/index.js';
+import { createAuthority } from '../../../support/certificates.js';
+import { World } from '../../../support/integrations/http/support.js';
+
+const authority = createAuthority('test authority');
+const { certificate: cert, key } = authority.issue('localhost');
+const ca = authority.certificate;
+const server = createServer({ cert, key }, (request, response) => {
+  const { servername } = request.socket as TLSSocket & { readonly servername: string | false };
+  response.end(`${servername} ${request.headers.host?.split(':')[0]}`);
+});
+
+let world: World;
+
+beforeAll(async () => {
+  world = await World.start();
+  await new Promise<void>((resolve) => server.listen(0, 'localhost', resolve));
+  const { port } = server.address() as AddressInfo;
+  await world.register('safe', { address: 'localhost', port, protocol: 'https' });
+});
+
+afterAll(async () => {
+  await world[Symbol.asyncDispose]();
+  server.closeAllConnections();
+  server.close();
+});
+
+test('a dispatcher expects the certificate of the instance', async () => {
+  const request = { origin: 'http://web.rollcall', path: '/', method: 'GET' as const };
+  const trusting = createDispatcher(world.discovery, { pool: { connect: { ca } } });
+  const { body } = await trusting.request(request);
+  expect(await body.text()).toBe('localhost localhost');
+  const other = createDispatcher(world.discovery);
+  await expect(other.request(request)).rejects.toThrow(/certificate/);
+  await Promise.all([trusting.close(), other.close()]);
+});
+
+test('a fetch does as well', async () => {
+  const ask = createFetch(world.discovery, { pool: { connect: { ca } } });
+  expect(await (await ask('/')).text()).toBe('localhost localhost');
+});
+
+test('an agent expects it, also for a request of node:http', async () => {
+  const agent = createAgent(world.discovery, { ca });
+  const [answer] = await once(get('http://web/', { agent }), 'response');
+  expect(await text(answer as IncomingMessage)).toBe('localhost localhost');
+  agent.destroy();
+  const other = createAgent(world.discovery);
+  await expect(once(get('http://web/', { agent: other }), 'response')).rejects.toThrow(
+    /certificate/,
+  );
+  other.destroy();
+});

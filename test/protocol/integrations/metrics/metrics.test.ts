@@ -1,0 +1,277 @@
+/** Views as metrics: what a scrape shows of calls that were made through them, and of the views themselves. */
+import { readFileSync } from 'node:fs';
+import { Counter, Registry } from 'prom-client';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import type { Client, DiscoverOptions, Discovery } from '../../../../src/client/index.js';
+import { instrument } from '../../../../src/integrations/metrics/index.js';
+import { TABLE } from '../../../../src/integrations/metrics/instrument.js';
+import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+import { errorWith } from '../../../support/errors.js';
+
+let cluster: TestCluster;
+let client: Client;
+
+beforeAll(async () => {
+  cluster = await startTestCluster({ members: 1 });
+  client = cluster.connect();
+}, 30_000);
+
+afterAll(() => cluster.close());
+
+let services = 0;
+
+/** A view of a service of its own, with instances of these names. */
+async function view(ids: readonly string[], options: DiscoverOptions = {}): Promise<Discovery> {
+  const service = `s${++services}`;
+  for (const [i, id] of ids.entries()) {
+    await client.register(service, { address: '127.0.0.1', port: 8_000 + i }, { id });
+  }
+  const discovery = client.discover(service, { balancer: 'round-robin', ...options });
+  return discovery.ready({ min: ids.length });
+}
+
+/** Lines of the scrape, without the prefix and the service. */
+async function scrape(registry: Registry, { service }: { service: string }): Promise<string[]> {
+  const lines = (await registry.metrics()).split('\n');
+  const mark = `service="${service}"`;
+  const own = lines.filter((line) => /^rollcall_client/.test(line) && line.includes(mark));
+  return own.map((line) =>
+    line.replace('rollcall_client_', '').replace(`${mark},`, '').replace(`{${mark}}`, ''),
+  );
+}
+
+/** Of calls and health, while the view goes on as before. */
+function countListeners(discovery: Discovery): () => number {
+  const listening = new Set<object>();
+  const counted = <T>(watch: (listener: T) => Disposable) => {
+    return (listener: T): Disposable => {
+      const watching = watch(listener);
+      listening.add(watching);
+      return {
+        [Symbol.dispose]: () => {
+          listening.delete(watching);
+          watching[Symbol.dispose]();
+        },
+      };
+    };
+  };
+  discovery.watchCalls = counted(discovery.watchCalls.bind(discovery));
+  discovery.watchHealth = counted(discovery.watchHealth.bind(discovery));
+  return () => listening.size;
+}
+
+test('requests are counted by result, and retries among them', async () => {
+  const registry = new Registry();
+  const discovery = await view(['a', 'b']);
+  using _ = instrument(discovery, { registry });
+  await discovery.run(async () => 'well');
+  const fails = async (_: unknown, { attempt }: { attempt: number }) => {
+    if (attempt === 1) throw new Error('broken');
+  };
+  await discovery.run(fails, { idempotent: true });
+  discovery.acquire()[Symbol.dispose]();
+  discovery.acquire({ attempt: 2 }).report('error', 7);
+  expect(await scrape(registry, discovery)).toEqual(
+    expect.arrayContaining([
+      'requests_total{result="ok"} 2',
+      'requests_total{result="error"} 2',
+      'requests_total{result="cancelled"} 1',
+      'retries_total 2',
+    ]),
+  );
+});
+
+test('who finds nobody is counted by the reason', async () => {
+  const registry = new Registry();
+  const discovery = await view(['a'], { balancing: { limits: { requestsMax: 1 } } });
+  using _ = instrument(discovery, { registry });
+  expect(() => discovery.acquire({ exclude: ['a'] })).toThrow();
+  using _held = discovery.acquire();
+  expect(() => discovery.acquire()).toThrow();
+  expect(() => discovery.acquire()).toThrow();
+  expect(await scrape(registry, discovery)).toEqual(
+    expect.arrayContaining([
+      'refused_total{code="NO_INSTANCE"} 1',
+      'refused_total{code="OVERLOADED"} 2',
+      'requests_active 1',
+      'requests_total{result="ok"} 0',
+    ]),
+  );
+});
+
+test('latencies are spread over buckets, each with those below; a cancelled one says nothing', async () => {
+  const registry = new Registry();
+  const discovery = await view(['a']);
+  using _ = instrument(discovery, { registry });
+  for (const latencyMs of [0, 1, 1.5, 100, 60_000, Number.NaN, -1]) {
+    discovery.acquire().report('ok', latencyMs);
+  }
+  discovery.acquire().report('cancelled', 3);
+  const lines = await scrape(registry, discovery);
+  const found = lines.filter((line) => line.startsWith('request_seconds'));
+  expect(found).toHaveLength(20);
+  expect(found).toEqual(
+    expect.arrayContaining([
+      'request_seconds_bucket{le="0.0008"} 1',
+      'request_seconds_bucket{le="0.0016"} 3',
+      'request_seconds_bucket{le="0.1024"} 4',
+      'request_seconds_bucket{le="26.2144"} 4',
+      'request_seconds_bucket{le="+Inf"} 5',
+      'request_seconds_sum 60.1025',
+      'request_seconds_count 5',
+    ]),
+  );
+});
+
+test('ejections, breakers and panic show as they are, and as events', async () => {
+  const registry = new Registry();
+  const balancing = { ejection: { consecutiveErrors: 2 }, breaker: { callsMin: 4 } };
+  const discovery = await view(['a', 'b', 'c', 'd', 'e'], { balancing });
+  using _ = instrument(discovery, { registry });
+  const only = (id: string) => ['a', 'b', 'c', 'd', 'e'].filter((each) => each !== id);
+  for (let i = 0; i < 40; i++) discovery.acquire({ exclude: only('a') }).report('ok', 1);
+  const underWay = Array.from({ length: 4 }, () => discovery.acquire({ exclude: only('b') }));
+  for (const picked of underWay) picked.report('error');
+  expect(await scrape(registry, discovery)).toEqual(
+    expect.arrayContaining([
+      'health_events_total{type="ejected"} 1',
+      'health_events_total{type="opened"} 1',
+      'health_events_total{type="panic"} 0',
+      'instances_ejected 1',
+      'instance_breakers{state="OPEN"} 1',
+      'instance_breakers{state="CLOSED"} 4',
+      'breaker{state="CLOSED"} 1',
+      'breaker{state="OPEN"} 0',
+      'panic 0',
+    ]),
+  );
+});
+
+test('the list shows with its state, its age and the states of its instances', async () => {
+  const registry = new Registry();
+  const discovery = await view(['a', 'b']);
+  using _ = instrument(discovery, { registry });
+  const { service } = discovery;
+  await client.register(service, { address: '127.0.0.1', port: 9 }, { id: 'c', state: 'STARTING' });
+  for await (const { instances } of discovery) if (instances.length === 3) break;
+  expect(await scrape(registry, discovery)).toEqual(
+    expect.arrayContaining([
+      'instances{state="UP"} 2',
+      'instances{state="STARTING"} 1',
+      'instances{state="DOWN"} 0',
+      'instances_suspect 0',
+      'view_state{state="LIVE"} 1',
+      'view_state{state="STALE"} 0',
+      'list_age_seconds 0',
+    ]),
+  );
+});
+
+describe('a registry', () => {
+  test('takes several views of a client, each by its service', async () => {
+    const registry = new Registry();
+    const [one, other] = [await view(['a']), await view(['a', 'b'])];
+    using _ = instrument(one, { registry });
+    using _other = instrument(other, { registry });
+    expect(await scrape(registry, one)).toContain('instances{state="UP"} 1');
+    expect(await scrape(registry, other)).toContain('instances{state="UP"} 2');
+    const names = (await registry.metrics()).match(/^# TYPE \S+/gm)!;
+    expect(new Set(names).size).toBe(TABLE.length);
+    expect(names).toHaveLength(TABLE.length);
+  });
+
+  test('takes one view of a service under one prefix, and another when the first is closed', async () => {
+    const registry = new Registry();
+    const first = await view(['a']);
+    const second = client.discover(first.service);
+    instrument(first, { registry });
+    expect(() => instrument(second, { registry })).toThrow(
+      errorWith('INVALID_ARGUMENT', first.service),
+    );
+    instrument(second, { registry, prefix: 'batch' });
+    expect(await registry.metrics()).toContain(`batch_panic{service="${first.service}"} 0`);
+    await first.close();
+    expect(await scrape(registry, first)).toEqual([]);
+    const third = client.discover(first.service);
+    instrument(third, { registry });
+    expect(await scrape(registry, third)).toContain('retries_total 0');
+  });
+
+  test('has nothing left of a view that is no longer instrumented, nor counts for it', async () => {
+    const registry = new Registry();
+    const discovery = await view(['a']);
+    const listeners = countListeners(discovery);
+    const instrumented = instrument(discovery, { registry });
+    expect(listeners()).toBe(2);
+    instrumented[Symbol.dispose]();
+    instrumented[Symbol.dispose]();
+    expect(listeners()).toBe(0);
+    expect(registry.getMetricsAsArray()).toEqual([]);
+    discovery.acquire().report('ok');
+    using _ = instrument(discovery, { registry });
+    expect(await scrape(registry, discovery)).toContain('requests_total{result="ok"} 0');
+  });
+
+  test('that was cleared shows them again with the next view', async () => {
+    const registry = new Registry();
+    const [one, other] = [await view(['a']), await view(['a'])];
+    using _ = instrument(one, { registry });
+    registry.clear();
+    using _other = instrument(other, { registry });
+    expect(await scrape(registry, one)).toContain('instances{state="UP"} 1');
+  });
+
+  test('that has a metric of such a name is left as it is', async () => {
+    const registry = new Registry();
+    const name = 'rollcall_client_panic';
+    new Counter({ name, help: 'Somebody else.', registers: [registry] });
+    const discovery = await view(['a']);
+    expect(() => instrument(discovery, { registry })).toThrow(errorWith('INVALID_ARGUMENT', name));
+    expect(registry.getMetricsAsArray()).toHaveLength(1);
+  });
+
+  test('that speaks OpenMetrics names counters once, however often it is asked', async () => {
+    const registry = new Registry();
+    registry.setContentType(Registry.OPENMETRICS_CONTENT_TYPE as never);
+    const [one, other] = [await view(['a']), await view(['a'])];
+    using _ = instrument(one, { registry });
+    await registry.metrics();
+    using _other = instrument(other, { registry });
+    const text = await registry.metrics();
+    expect(text).toContain(`rollcall_client_retries_total{service="${one.service}"} 0`);
+    expect(text).not.toContain('total_total');
+    expect(text.match(/^# TYPE rollcall_client_retries counter$/gm)).toHaveLength(1);
+  });
+});
+
+test('what makes no sense is refused by name', async () => {
+  const registry = new Registry();
+  const discovery = await view(['a']);
+  const bad = instrument as (discovery: unknown, options: unknown) => unknown;
+  expect(() => bad(undefined, { registry })).toThrow(/discovery/);
+  expect(() => bad(client, { registry })).toThrow(/discovery/);
+  expect(() => bad(discovery, undefined)).toThrow(/registry/);
+  expect(() => bad(discovery, { registry: {} })).toThrow(/registry/);
+  for (const prefix of ['', '1a', 'a-b', 7]) {
+    expect(() => bad(discovery, { registry, prefix })).toThrow(/prefix/);
+  }
+  expect(registry.getMetricsAsArray()).toEqual([]);
+});
+
+test('no label holds an instance, whatever the instances are called', async () => {
+  const registry = new Registry();
+  const discovery = await view(['named-a', 'named-b']);
+  using _ = instrument(discovery, { registry });
+  for (let i = 0; i < 20; i++) discovery.acquire().report('error');
+  expect(await registry.metrics()).not.toContain('named-');
+});
+
+test('docs/balancing.md lists every metric with its type, its label and what it says', () => {
+  const file = new URL('../../../../docs/balancing.md', import.meta.url);
+  const rows = readFileSync(file, 'utf8').match(/^\| `rollcall_client_.*$/gm);
+  const wanted = TABLE.map(({ name, type, label = '', help }) => {
+    const labels = label === '' ? 'service' : `service, ${label}`;
+    return `| \`rollcall_client_${name}\` | ${type} | ${labels} | ${help} |`;
+  });
+  expect(rows).toEqual(wanted);
+});

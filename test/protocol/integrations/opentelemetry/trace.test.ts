@@ -1,0 +1,167 @@
+/** Calls as spans: one for each attempt, with what is called inside it, and none that stays open. */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import {
+  type Context,
+  context,
+  diag,
+  ROOT_CONTEXT,
+  SpanKind,
+  SpanStatusCode,
+} from '@opentelemetry/api';
+import {
+  BasicTracerProvider,
+  InMemorySpanExporter,
+  SimpleSpanProcessor,
+} from '@opentelemetry/sdk-trace-base';
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import type { Client, Discovery } from '../../../../src/client/index.js';
+import { trace } from '../../../../src/integrations/opentelemetry/index.js';
+import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+
+let cluster: TestCluster;
+let client: Client;
+let discovery: Discovery;
+
+const exporter = new InMemorySpanExporter();
+const provider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] });
+const tracer = provider.getTracer('test');
+
+/** What an SDK for Node installs: the context follows what is awaited. */
+function followContext(): void {
+  const storage = new AsyncLocalStorage<Context>();
+  const manager: Parameters<typeof context.setGlobalContextManager>[0] = {
+    active: () => storage.getStore() ?? ROOT_CONTEXT,
+    with: (active, fn, that, ...args) => storage.run(active, () => fn.call(that as never, ...args)),
+    bind: (_, target) => target,
+    enable: () => manager,
+    disable: () => manager,
+  };
+  context.setGlobalContextManager(manager);
+}
+
+beforeAll(async () => {
+  followContext();
+  cluster = await startTestCluster({ members: 1 });
+  client = cluster.connect();
+  for (const [i, id] of ['a', 'b'].entries()) {
+    await client.register('web', { address: '127.0.0.1', port: 8_000 + i }, { id });
+  }
+  const balancing = { ejection: false, breaker: false } as const;
+  discovery = await client
+    .discover('web', { balancer: 'round-robin', balancing })
+    .ready({ min: 2 });
+}, 30_000);
+
+afterAll(async () => {
+  context.disable();
+  await provider.shutdown();
+  await cluster.close();
+});
+
+beforeEach(() => exporter.reset());
+
+const spans = () => exporter.getFinishedSpans();
+
+describe('a call', () => {
+  test('is a client span with the place and the name of its instance', async () => {
+    const run = trace(discovery, { tracer });
+    const { id, port } = await run(async (instance) => instance);
+    expect(spans()).toHaveLength(1);
+    expect(spans()[0]).toMatchObject({ name: 'web', kind: SpanKind.CLIENT });
+    expect(spans()[0]!.status.code).toBe(SpanStatusCode.UNSET);
+    expect(spans()[0]!.attributes).toEqual({
+      'server.address': '127.0.0.1',
+      'server.port': port,
+      'rollcall.service': 'web',
+      'rollcall.instance': id,
+      'rollcall.attempt': 1,
+    });
+  });
+
+  test('that is tried again has a span for each attempt, beside each other', async () => {
+    const run = trace(discovery, { tracer });
+    await tracer.startActiveSpan('page', async (page) => {
+      const fails = async (_: unknown, { attempt }: { attempt: number }) => {
+        if (attempt < 2) throw Object.assign(new Error('broken'), { code: 'ECONNRESET' });
+      };
+      await run(fails, { idempotent: true });
+      page.end();
+    });
+    const [first, second, page] = spans();
+    expect(first!.status).toEqual({ code: SpanStatusCode.ERROR, message: 'broken' });
+    expect(first!.attributes).toMatchObject({ 'rollcall.attempt': 1, 'error.type': 'ECONNRESET' });
+    expect(first!.events.map(({ name }) => name)).toEqual(['exception']);
+    expect(second!.status.code).toBe(SpanStatusCode.UNSET);
+    expect(second!.attributes['rollcall.attempt']).toBe(2);
+    const parents = [first, second].map((span) => span!.parentSpanContext?.spanId);
+    expect(parents).toEqual([page!.spanContext().spanId, page!.spanContext().spanId]);
+  });
+
+  test('has what it makes itself below it, also after it has waited', async () => {
+    const run = trace(discovery, { tracer });
+    await run(async () => {
+      await new Promise((resolve) => setImmediate(resolve));
+      tracer.startSpan('GET').end();
+    });
+    const [inner, outer] = spans();
+    expect(inner!.parentSpanContext?.spanId).toBe(outer!.spanContext().spanId);
+    expect(context.active()).toBe(ROOT_CONTEXT);
+  });
+
+  test('that throws at once, and something that is no error, ends its span all the same', async () => {
+    const run = trace(discovery, { tracer });
+    const thrown = run(() => {
+      throw 'no';
+    });
+    await expect(thrown).rejects.toBe('no');
+    expect(spans().map(({ status }) => status)).toEqual([
+      { code: SpanStatusCode.ERROR, message: 'no' },
+    ]);
+  });
+
+  test('that never settles ends its span when its time is up, once', async () => {
+    const run = trace(discovery, { tracer });
+    let settle = (): void => undefined;
+    const call = run(() => new Promise<void>((resolve) => (settle = resolve)), { timeoutMs: 10 });
+    await expect(call).rejects.toMatchObject({ code: 'TIMEOUT' });
+    settle();
+    await new Promise((resolve) => setImmediate(resolve));
+    expect(spans()).toHaveLength(1);
+    expect(spans()[0]!.attributes['error.type']).toBe('TIMEOUT');
+  });
+
+  test('that fails after its time was up touches no span that has ended', async () => {
+    const warned: string[] = [];
+    const warn = (message: string) => void warned.push(message);
+    const quiet = () => undefined;
+    diag.setLogger({ error: warn, warn, info: quiet, debug: quiet, verbose: quiet });
+    const heeds = (_: unknown, { signal }: { signal: AbortSignal }) =>
+      new Promise<void>((_, reject) => {
+        signal.addEventListener('abort', () => reject(new Error('heard')));
+      });
+    const call = trace(discovery, { tracer })(heeds, { timeoutMs: 10 });
+    await expect(call).rejects.toThrow();
+    await new Promise((resolve) => setImmediate(resolve));
+    diag.disable();
+    expect([spans().length, warned]).toEqual([1, []]);
+  });
+
+  test('for which there is nobody has no span, and fails as without tracing', async () => {
+    const run = trace(discovery, { tracer });
+    const call = run(async () => 1, { exclude: ['a', 'b'] });
+    await expect(call).rejects.toMatchObject({ code: 'NO_INSTANCE' });
+    expect(spans()).toEqual([]);
+  });
+});
+
+test('without an SDK calls go on as ever', async () => {
+  expect(await trace(discovery)(async ({ service }) => service)).toBe('web');
+  expect(spans()).toEqual([]);
+});
+
+test('what makes no sense is refused', async () => {
+  const bad = trace as (discovery: unknown) => Discovery['run'];
+  expect(() => bad(undefined)).toThrow(/discovery/);
+  expect(() => bad(client)).toThrow(/discovery/);
+  await expect(trace(discovery)(undefined as never)).rejects.toThrow(/fn/);
+});

@@ -1,0 +1,60 @@
+/** Ids that nobody has named. Machines share hostnames: nobody is kept from the roll, or pushed off it, for a name of our choice. */
+import { hostname } from 'node:os';
+import { expect, onTestFinished, test } from 'vitest';
+import { startTestCluster } from '../../../src/testing/index.js';
+import { until } from '../../support/drill.js';
+import { errorWith } from '../../support/errors.js';
+
+const NAME = `${hostname()}-8080`;
+const at = (address: string) => ({ port: 8080, address });
+const [A, B] = ['10.0.0.1', '10.0.0.2'];
+
+async function setUp() {
+  const cluster = await startTestCluster({ members: 1 });
+  onTestFinished(() => cluster.close());
+  const [one, other] = [cluster.connect(), cluster.connect()];
+  const ids = async () => (await one.instances('s')).instances.map(({ id }) => id);
+  return { cluster, one, other, ids };
+}
+
+test.each([{ static: false }, { static: true }])(
+  'a second machine of the same hostname gets another id, static: $static',
+  async (claim) => {
+    const { one, other, ids } = await setUp();
+    const first = await one.register('s', at(A), claim);
+    const second = await other.register('s', at(B), claim);
+    expect([first.id, second.id]).toEqual([NAME, `${B}-8080`]);
+    expect(await ids()).toEqual([NAME, `${B}-8080`]);
+    expect(first.state).toBe('REGISTERED');
+  },
+);
+
+test('each server finds its own place when it starts again', async () => {
+  const { cluster, one, other, ids } = await setUp();
+  await one.register('s', at(A));
+  const former = await other.register('s', at(B));
+  const again = await cluster.connect().register('s', at(B));
+  expect(again.id).toBe(former.id);
+  expect(again.instance.sequence).toBe(former.instance.sequence);
+  await until(() => former.state === 'REPLACED', 'the earlier start has ended for good');
+  expect(await ids()).toEqual([NAME, former.id]);
+});
+
+test('who loses such an id to a server elsewhere takes the next', async () => {
+  const { one, other, ids } = await setUp();
+  const first = await one.register('s', at(A));
+  await other.register('s', at(B), { takeover: true });
+  await until(() => first.id === `${A}-8080` && first.state === 'REGISTERED', 'it has the next');
+  expect(await ids()).toEqual([NAME, `${A}-8080`]);
+  await first.close();
+  expect(await ids()).toEqual([NAME]);
+});
+
+test('an id that was named is refused, and the refusal says who has had it since when', async () => {
+  const { one, other, ids } = await setUp();
+  await one.register('s', at(A), { id: 'blue' });
+  const refused = other.register('s', at(B), { id: 'blue' });
+  await expect(refused).rejects.toThrow(errorWith('ID_IN_USE', 's/blue', 'http://10.0.0.1:8080'));
+  await expect(refused).rejects.toThrow(/20\d\d-\S*Z/);
+  expect(await ids()).toEqual(['blue']);
+});

@@ -1,0 +1,50 @@
+/** Goal: what members tell of the past and of other callers is for operators, and each member answers for itself. */
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { Client } from '../../../src/client/index.js';
+import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { errorWith } from '../../support/errors.js';
+
+let cluster: TestCluster;
+let operator: Client;
+let reader: Client;
+
+beforeAll(async () => {
+  cluster = await startTestCluster({ members: 1 });
+  const { access } = cluster.connect().admin;
+  const token = (role: string) => access.createToken(role, { roles: [role] });
+  const [admin, operating, reading] = [
+    await token('admin'),
+    await token('operator'),
+    await token('caller'),
+  ];
+  await cluster.connect({ token: admin }).admin.access.setMode('enforce');
+  operator = cluster.connect({ token: operating });
+  reader = cluster.connect({ token: reading });
+});
+
+afterAll(() => cluster.close());
+
+test('an operator is told who joined and who watches', async () => {
+  await using view = reader.discover('web');
+  await view.ready({ min: 0 });
+  await operator.register('web', { port: 80, zone: 'a' }, { id: 'one' });
+  const { diagnosis } = operator.admin;
+  const { events } = await diagnosis.events();
+  expect(events).toContainEqual(expect.objectContaining({ type: 'joined', names: ['web/one'] }));
+  const { callers } = await diagnosis.callers({ service: 'web' });
+  expect(callers[0]!.identities).toContain('token:caller');
+});
+
+test('whoever may only read is told none of it', async () => {
+  const { diagnosis } = reader.admin;
+  for (const ask of ['events', 'callers', 'slowRequests', 'largestNodes', 'examine'] as const)
+    await expect(diagnosis[ask]()).rejects.toMatchObject({ code: 'DENIED' });
+});
+
+test('a member in a program of tests does not examine that program’s machine', async () => {
+  const examined = operator.admin.diagnosis.examine();
+  await expect(examined).rejects.toThrow(errorWith('UNIMPLEMENTED'));
+  await expect(examined).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: UNIMPLEMENTED: a member inside of another program does not examine its machine]`,
+  );
+});

@@ -1,0 +1,57 @@
+/** A test that puts its own clock in place of the machine's, as most frameworks offer, goes on talking to the cluster. */
+import { createServer } from 'node:http';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from 'vitest';
+import type { Client } from '../../../src/client/index.js';
+import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { errorWith } from '../../support/errors.js';
+
+const PLACE = { address: '10.0.0.1', port: 80 };
+let cluster: TestCluster;
+let client: Client;
+
+beforeAll(async () => {
+  cluster = await startTestCluster();
+});
+
+afterAll(() => cluster.close());
+
+beforeEach(() => {
+  vi.useFakeTimers({ now: 0 });
+  client = cluster.connect();
+});
+
+afterEach(async () => {
+  await client.close();
+  vi.useRealTimers();
+});
+
+const ACTS: Record<string, () => Promise<unknown>> = {
+  ready: () => client.ready(),
+  'a write and a read': async () => {
+    await client.put('/n', 'x');
+    return client.get('/n');
+  },
+  'a call of its own': () => client.status(),
+  register: async () => {
+    const registration = await client.register('web', PLACE);
+    await registration.drain({ waitMs: 1 });
+  },
+  'a registered server that is closed': async () => {
+    const server = createServer().listen(0, '127.0.0.1');
+    await client.register('closed', server);
+    await new Promise((resolve) => server.close(resolve));
+  },
+  discover: () => client.discover('web').ready({ min: 0 }),
+  'a value': () => client.value('/').ready(),
+  'a lock': () => client.lock('/l').run(async () => undefined),
+  'a deadline': () =>
+    expect(client.discover('nobody').ready({ timeoutMs: 50 })).rejects.toThrow(
+      errorWith('TIMEOUT', 'nobody', '0', '1'),
+    ),
+  'a test cluster': () => cluster.leader(),
+};
+
+test.each(Object.keys(ACTS))('%s ends while the clock of the test stands still', async (act) => {
+  await ACTS[act]!();
+  expect(Date.now()).toBe(0);
+});

@@ -1,0 +1,89 @@
+/**
+ * Half an emoji has no bytes in UTF-8: it is refused before anything is sent, wherever it stands, and whoever
+ * finds one on the roll (JSON can hold it) goes on reading.
+ */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import type { Client } from '../../../src/client/types.js';
+import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { until } from '../../support/drill.js';
+
+const HALF = '👋'.slice(0, 1);
+const PLACE = { address: '10.0.0.1', port: 80 };
+const REFUSED = { code: 'INVALID_ARGUMENT', outcome: 'not-applied' };
+
+let cluster: TestCluster;
+let client: Client;
+
+beforeAll(async () => {
+  cluster = await startTestCluster({ members: 1 });
+  client = cluster.connect({ timeoutMs: 20_000 });
+  await client.create('/a', 'x');
+});
+
+afterAll(() => cluster.close());
+
+describe('half a character is refused, and the connection that others use stays', () => {
+  const acl = [{ scheme: 'digest', id: `me:${HALF}`, permissions: 31 }];
+  const calls: readonly (readonly [string, (it: Client) => Promise<unknown>])[] = [
+    ['a tag', (it) => it.register('web', { ...PLACE, tags: { v: HALF } })],
+    ['the name of a tag', (it) => it.register('web', { ...PLACE, tags: { [HALF]: 'v' } })],
+    ['the name of a port', (it) => it.register('web', { ...PLACE, ports: { [HALF]: 1 } })],
+    ['a zone', (it) => it.register('web', { ...PLACE, zone: HALF })],
+    ['an address', (it) => it.register('web', { ...PLACE, address: HALF })],
+    ['a base path', (it) => it.register('web', { ...PLACE, basePath: `/${HALF}` })],
+    ['a protocol', (it) => it.register('web', { ...PLACE, protocol: HALF })],
+    ['an id', (it) => it.register('web', { ...PLACE }, { id: HALF })],
+    ['a service', (it) => it.instances(HALF)],
+    ['a filter', (it) => it.instances('web', { filter: { zone: HALF } })],
+    ['a path to read', (it) => it.get(`/${HALF}`)],
+    ['a path to set', (it) => it.set(`/${HALF}`, '')],
+    ['a path to delete', (it) => it.delete(`/${HALF}`)],
+    ['a place to go on', (it) => it.list('/', { after: HALF })],
+    ['data', (it) => it.set('/a', HALF)],
+    ['data of a new node', (it) => it.create('/b', HALF)],
+    ['data in a transaction', (it) => it.transact((t) => t.set('/a', HALF))],
+    ['an access list', (it) => it.setAcl('/a', acl)],
+    ['an operator', (it) => it.admin.drain('web', 'x', { who: HALF })],
+    ['a reason', (it) => it.deregister('web', 'x', { reason: HALF })],
+    ['a setting', (it) => it.admin.setService('web', { fields: { a: HALF } })],
+    ['the name of a setting', (it) => it.admin.setService('web', { fields: { [HALF]: 'a' } })],
+    ['a watched path', async (it) => it.watch(`/${HALF}`)],
+    ['a discovered service', async (it) => it.discover(HALF)],
+    ['a lock', async (it) => it.lock(`/${HALF}`)],
+  ];
+
+  test.each(calls)('%s', async (_what, call) => {
+    const other = await client.register('steady', PLACE);
+    await expect(call(client)).rejects.toMatchObject(REFUSED);
+    expect(client.state).toBe('READY');
+    expect(client.describe().endpoints.map(({ use }) => use)).toEqual(['current']);
+    await until(() => other.state === 'REGISTERED', 'the other one stands');
+    await other.close();
+  });
+
+  test('the label of a client, its root', () => {
+    const refusal = expect.objectContaining(REFUSED);
+    expect(() => connect(cluster.endpoints, { label: HALF })).toThrow(refusal);
+    expect(() => connect(cluster.endpoints, { root: `/${HALF}` })).toThrow(refusal);
+  });
+
+  test('a whole one arrives as it is', async () => {
+    const mine = await client.register('whole', { ...PLACE, tags: { '👋': '👋' } });
+    const { instances } = await client.instances('whole');
+    expect(instances[0]?.tags).toEqual({ '👋': '👋' });
+    await mine.close();
+  });
+});
+
+test('an instance that holds half a character in its JSON is read by all who follow its service', async () => {
+  const seen = client.discover('old');
+  const json = { name: 'old', id: 'x', ...PLACE, tags: { v: `a${HALF}` } };
+  await client.admin.setService('old', { policy: '' });
+  await client.create('/services/old/x', JSON.stringify(json));
+  await until(() => seen.instances.length === 1, 'it is seen');
+  const { instances } = await client.instances('old');
+  expect(instances[0]?.tags).toEqual({ v: 'a�' });
+  expect(client.state).toBe('READY');
+  await seen.close();
+});

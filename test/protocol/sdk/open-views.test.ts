@@ -1,0 +1,41 @@
+/** A view for each request is a leak that nobody sees: who makes them is told, once. */
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import type { Client } from '../../../src/client/index.js';
+import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { mentioning } from '../../support/errors.js';
+
+let cluster: TestCluster;
+
+beforeAll(async () => {
+  cluster = await startTestCluster({ members: 1 });
+});
+
+afterAll(() => cluster.close());
+
+function handleRequest(client: Client) {
+  return client.discover('web');
+}
+
+test('the 101st open view of a service is warned of once, with the place that made it', async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockReturnValue(undefined);
+  try {
+    const client = cluster.connect();
+    for (let i = 0; i < 300; i++) await handleRequest(client).close();
+    for (let i = 0; i < 100; i++) handleRequest(client);
+    client.discover('orders');
+    expect(warn).not.toHaveBeenCalled();
+    for (let i = 0; i < 100; i++) handleRequest(client);
+    expect(warn).toHaveBeenCalledTimes(1);
+    const [text] = warn.mock.calls[0]!;
+    expect(text).toMatch(/\b101\b.*\bweb\b.*handleRequest .*open-views\.test\.ts:\d+/);
+  } finally {
+    warn.mockRestore();
+  }
+});
+
+test('a client with a logger tells it there', () => {
+  const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
+  const client = cluster.connect({ logger });
+  for (let i = 0; i < 101; i++) handleRequest(client);
+  expect(logger.warn).toHaveBeenCalledExactlyOnceWith({}, mentioning('101', 'web'));
+});

@@ -1,0 +1,37 @@
+/** A server behind a translated port: callers are told the outer place, and nonsense is refused before anything is registered. */
+import { expect, onTestFinished, test } from 'vitest';
+import { startTestCluster } from '../../../../src/testing/index.js';
+
+async function setUp() {
+  const cluster = await startTestCluster({ members: 1 });
+  onTestFinished(() => cluster.close());
+  return cluster.connect();
+}
+
+test('the outer place is on the roll, in the URL and in the id', async () => {
+  const client = await setUp();
+  const rows = [
+    [32768, 'http://127.0.0.1:32768'],
+    ['32769', 'http://127.0.0.1:32769'],
+    ['203.0.113.7:80', 'http://203.0.113.7:80'],
+    ['web.example.org:80', 'http://web.example.org:80'],
+    ['[2001:db8::1]:80', 'http://[2001:db8::1]:80'],
+  ] as const;
+  for (const [i, [advertise, url]] of rows.entries()) {
+    const ports = { metrics: 9100 };
+    const registration = await client.register(`s${i}`, { port: 8080, ports }, { advertise });
+    expect(registration.url).toBe(url);
+    expect(registration.instance).toMatchObject({ url, ports });
+    expect(registration.id).toMatch(new RegExp(`-${url.split(':').at(-1)}$`));
+  }
+});
+
+test('what is no place is refused, with what to write', async () => {
+  const client = await setUp();
+  const invalid = ['web', 'web:0', 70_000, '2001:db8::1:80', 'http://web:80', ':80', '0.0.0.0:80'];
+  for (const advertise of invalid) {
+    const refused = client.register('s', { port: 8080 }, { advertise });
+    await expect(refused).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+    await expect(refused).rejects.toThrowErrorMatchingSnapshot(String(advertise));
+  }
+});

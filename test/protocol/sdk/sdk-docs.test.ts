@@ -1,0 +1,92 @@
+/** The programs of `docs/sdk.md` as a reader types them, on a cluster that is new. */
+import { readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import type { Client } from '../../../src/client/index.js';
+import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+
+const TEXT = readFileSync(new URL('../../../docs/sdk.md', import.meta.url), 'utf8');
+const BLOCKS = [...TEXT.matchAll(/^```js\n([\s\S]*?)^```$/gm)].map(([, text]) => text!);
+
+let cluster: TestCluster;
+let client: Client;
+
+beforeAll(async () => {
+  cluster = await startTestCluster({ members: 1 });
+  client = cluster.connect({ timeoutMs: 20_000 });
+});
+
+afterAll(() => cluster.close());
+
+type Program = (...values: readonly unknown[]) => Promise<unknown>;
+const AsyncFunction = (async () => undefined).constructor as new (...texts: string[]) => Program;
+
+/** The one block with that text; answers what the names after it have become. */
+async function run(
+  part: string,
+  given: Readonly<Record<string, unknown>> = {},
+  wanted: readonly string[] = [],
+): Promise<Readonly<Record<string, unknown>>> {
+  const found = BLOCKS.filter((text) => text.includes(part));
+  expect(found).toHaveLength(1);
+  const program = new AsyncFunction(
+    'client',
+    ...Object.keys(given),
+    `${found[0]}\nreturn { ${wanted.join(', ')} };`,
+  );
+  return (await program(client, ...Object.values(given))) as Readonly<Record<string, unknown>>;
+}
+
+test('calls on nodes work on a new cluster, and so does the value that they leave', async () => {
+  const { nodes } = await run("client.create('/app/config'", {}, ['nodes']);
+  expect(nodes).toHaveLength(3);
+  const log = vi.fn();
+  const { limits } = await run("client.value('/app/limits'", { console: { log } }, ['limits']);
+  expect(log.mock.calls).toEqual([[100], ['LIVE', { rps: 100 }]]);
+  await (limits as AsyncDisposable)[Symbol.asyncDispose]();
+});
+
+test('a server is registered and leaves, by its port as well; callers find it and filter', async () => {
+  const app = createServer((_, response) => response.end('hi'));
+  await run("client.register('web', app.listen(0)", { app });
+  const port = 8_080;
+  expect((await client.register('web', port)).instance.port).toBe(port);
+  const caller = vi.fn(async () => new Response('hi'));
+  const { answer } = await run("client.discover('web').ready()", { fetch: caller }, ['answer']);
+  expect(await (answer as Response).text()).toBe('hi');
+  const tags = { v: '7' };
+  await client.register('web', { port: 1, zone: 'a', tags }, { id: 'near' });
+  const { near } = await run('filter: {', {}, ['near']);
+  const view = await (near as ReturnType<Client['discover']>).ready();
+  expect(view.instances.map(({ id }) => id)).toEqual(['near']);
+});
+
+test('a roll is acted on one revision at a time', async () => {
+  const others = (await client.instances('web')).instances.length;
+  const other = cluster.connect();
+  // One session has them all, and takes them with it.
+  for (const id of ['r1', 'r2', 'r3']) await other.register('web', { port: 1 }, { id });
+  const sizes: number[] = [];
+  const configure = (list: readonly unknown[]) => {
+    sizes.push(list.length);
+    if (sizes.length === 1) void client.admin.revokeSession(other.describe().sessions[0]!.id);
+    if (list.length === others) throw new Error('enough');
+  };
+  await expect(run("client.roll('web')", { configure })).rejects.toThrow('enough');
+  expect(new Set(sizes)).toEqual(new Set([others + 3, others]));
+  await other.close();
+});
+
+test('locks and elections are held, and given back', async () => {
+  const write = vi.fn(async () => undefined);
+  await run("client.lock('/locks/jobs')", { storage: { write }, report: 'r' });
+  expect(write).toHaveBeenCalledWith(
+    'r',
+    expect.objectContaining({ fencingToken: expect.any(Number) }),
+  );
+  const scheduleNext = () => Promise.reject(new Error('enough'));
+  await expect(run('scheduleNext(signal)', { scheduleNext })).rejects.toThrow('enough');
+  const log = vi.fn();
+  await run('election.campaign(', { console: { log } });
+  expect(log).toHaveBeenCalledWith('me');
+});

@@ -1,0 +1,93 @@
+/** An option that is not known is refused with the right one, wherever options are taken: none is left out silently. */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { type Client, connect } from '../../../src/client/index.js';
+import { createDispatcher } from '../../../src/integrations/http/index.js';
+import { serve } from '../../../src/integrations/servers/index.js';
+import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { errorWith } from '../../support/errors.js';
+
+let cluster: TestCluster;
+let client: Client;
+/** As from a program without types. */
+const untyped = <T>(value: unknown): T => value as T;
+
+beforeAll(async () => {
+  cluster = await startTestCluster({ members: 1 });
+  client = cluster.connect();
+});
+
+afterAll(() => cluster.close());
+
+type Call = (it: Client) => unknown;
+const CALLS: readonly (readonly [string, string, Call])[] = [
+  ['discover', 'filter.tags', (it) => it.discover('web', untyped({ tags: { v: '7' } }))],
+  ['discover', 'balancer', (it) => it.discover('web', untyped({ balancr: 'p2c' }))],
+  [
+    'discover',
+    'balancing.breaker.openMs',
+    (it) => it.discover('web', untyped({ balancing: { breaker: { openMS: 5 } } })),
+  ],
+  ['roll', 'filter.zone', (it) => it.roll('web', untyped({ zone: 'a' }))],
+  ['instances', 'filter.states', (it) => it.instances('web', untyped({ states: ['UP'] }))],
+  ['get', 'timeoutMs', (it) => it.get('/', untyped({ timeout: 5 }))],
+  ['list', 'recursive', (it) => it.list('/', untyped({ recursiv: true }))],
+  ['create', 'ttlMs', (it) => it.create('/x', '', untyped({ ttl: 5 }))],
+  ['create', 'parents', (it) => it.create('/x/y', '', untyped({ parent: true }))],
+  ['set', 'version', (it) => it.set('/', '', untyped({ verson: 1 }))],
+  ['delete', 'recursive', (it) => it.delete('/x', untyped({ recurse: true }))],
+  ['watch', 'scope', (it) => it.watch('/', untyped({ scop: 'subtree' }))],
+  ['session', 'graceMs', (it) => it.session(untyped({ grace: 5 }))],
+  ['register', 'tags', (it) => it.register('web', 80, untyped({ tag: { v: '7' } }))],
+  ['register', 'address', (it) => it.register('web', untyped({ port: 80, adress: 'a' }))],
+  ['lock', 'timeoutMs', (it) => it.lock('/l').acquire(untyped({ timeout: 5 }))],
+  ['run', 'value', (it) => it.election('/e').run(async () => 1, untyped({ vale: 'a' }))],
+  ['value', 'parse', (it) => it.value<string>('/x', untyped({ parser: JSON.parse }))],
+  ['status', 'endpoint', (it) => it.status(untyped({ endpoints: 'a:1' }))],
+  ['setQuota', 'nodesMax', (it) => it.admin.setQuota('/x', untyped({ nodes: 5 }))],
+  ['settings', 'minimumHealthy', (it) => it.admin.setService('web', untyped({ minHealthy: 5 }))],
+  ['connect', 'timeoutMs', () => connect('a:1', untyped({ timeout: 5 }))],
+  ['connect', 'locality.zone', () => connect('a:1', untyped({ zone: 'a' }))],
+  ['createDispatcher', 'attemptsMax', (it) => createDispatcher(it, untyped({ attempts: 1 }))],
+  [
+    'serve',
+    'healthIntervalMs',
+    (it) => serve(it, 'web', untyped({}), untyped({ healthInterval: 1 })),
+  ],
+];
+
+describe('an unknown option', () => {
+  test.each(CALLS)('of %s is refused, and %s is proposed', async (name, right, call) => {
+    const failure = await Promise.resolve()
+      .then(() => call(client))
+      .catch((error: unknown) => error);
+    expect(failure).toMatchObject({ code: 'INVALID_ARGUMENT', outcome: 'not-applied' });
+    expect(String(failure)).toContain(name);
+    expect(String(failure)).toMatch(new RegExp(`\\b${right}\\b`));
+  });
+
+  test('of a pick is refused before anybody is picked', () => {
+    const view = client.discover('picked');
+    expect(() => view.pick(untyped({ tag: {} }))).toThrowErrorMatchingInlineSnapshot(
+      `[RollcallError: INVALID_ARGUMENT: pick has no option tag; did you mean tags?]`,
+    );
+    expect(() => view.acquire(untyped({ excluded: [] }))).toThrow('exclude');
+    void view.close();
+  });
+
+  test('that is undefined is as if it was not there', async () => {
+    await expect(client.get('/', untyped({ later: undefined }))).resolves.toBeDefined();
+  });
+
+  test.each([[null], [5_000], ['5s']])('is %j when options are no object', async (options) => {
+    const type = options === null ? 'null' : typeof options;
+    const refusal = (call: string) => errorWith('INVALID_ARGUMENT', call, type);
+    await expect(client.get('/', untyped(options))).rejects.toThrow(refusal('get'));
+    await expect(client.list('/', untyped(options))).rejects.toThrow(refusal('list'));
+    await expect(client.create('/n', '', untyped(options))).rejects.toThrow(refusal('create'));
+  });
+
+  test('has changed nothing', async () => {
+    expect(await client.services()).toEqual([]);
+    expect(await client.get('/x')).toBeUndefined();
+  });
+});

@@ -1,0 +1,35 @@
+/** Goal: a data directory that others could read is closed to them by the next start, which says so once. */
+import { chmodSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { startMember } from '../../../src/server/main.js';
+import { freePorts } from '../../support/ports.js';
+
+test('a member closes a data directory that was open to other users, and says so once', async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
+  onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }));
+  const logged: object[] = [];
+  const say = (fields: object) => void logged.push(fields);
+  const [port] = await freePorts(1);
+  const peerListen = `127.0.0.1:${port}`;
+  const startOnce = async () => {
+    const member = await startMember({
+      ...{ name: 'r1', dataDir, initialMembers: [{ name: 'r1', peerAddress: peerListen }] },
+      ...{ peerListen, clientAddress: 'none:1', httpAddress: 'none:1', doors: [] },
+      logger: { debug() {}, info: say, warn: say, error: say },
+    });
+    await member.close();
+  };
+  await startOnce();
+  // As builds before it left them under a usual umask.
+  for (const name of ['', ...readdirSync(dataDir)])
+    chmodSync(join(dataDir, name), statSync(join(dataDir, name)).isDirectory() ? 0o755 : 0o644);
+  await startOnce();
+  await startOnce();
+  expect(logged.filter((fields) => 'closed' in fields || 'open' in fields)).toEqual([
+    { dataDir, closed: expect.any(Number) },
+  ]);
+  const modes = ['', ...readdirSync(dataDir)].map((name) => statSync(join(dataDir, name)).mode);
+  expect(modes.filter((mode) => (mode & 0o077) !== 0)).toEqual([]);
+});

@@ -1,0 +1,117 @@
+/**
+ * Goal: nobody makes a second cluster beside one that lives, whatever its members look like from an old disk. Method: the
+ * folder of a member, and at the addresses of its voters whoever may be there on a bad night.
+ */
+import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { beforeEach, expect, onTestFinished, test } from 'vitest';
+import { recoverCluster } from '../../../src/server/recover/recover.js';
+import { openStorage } from '../../../src/storage/open.js';
+import type { Prover } from '../../../src/transport/proof/prover.js';
+import { createSocketTransport } from '../../../src/transport/socket-transport.js';
+import { firstHistory } from '../../../src/types/history.js';
+import { asMemberId } from '../../../src/types/ids.js';
+import { Secret } from '../../../src/types/secret.js';
+import { CLUSTER, MEMBER, storeMember } from '../../support/storage/stored-member.js';
+import { errorWith } from '../../support/errors.js';
+import { freePorts } from '../../support/ports.js';
+import { redact } from '../../support/redact.js';
+import { proverOf, silentLogger } from '../../support/transport/support.js';
+
+let folder: string;
+/** Of r1 to r5; the folder knows of three. */
+let addresses: string[];
+
+beforeEach(async () => {
+  folder = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  addresses = (await freePorts(5)).map((port) => `127.0.0.1:${port}`);
+  const ids = [MEMBER, asMemberId('r2'), asMemberId('r3')];
+  const voters = ids.map((id, i) => ({ id, name: `r${i + 1}`, peerAddress: addresses[i]! }));
+  const founders = { voters, learners: [] };
+  await storeMember(await openStorage(join(folder, 'r1')), { trim: false, founders });
+});
+
+const recover = (more: object = {}) =>
+  recoverCluster({
+    ...{ folders: [join(folder, 'r1')], out: join(folder, 'new'), isDryRun: false, who: 'ada' },
+    ...{ clock: { wallMs: () => Date.now() }, ...more },
+  });
+
+/** A member that runs at the address of that number. */
+async function live(number: number, id: string, prover?: Prover): Promise<void> {
+  const self = { id: asMemberId(id), name: `r${number}` };
+  const listen = addresses[number - 1]!;
+  const transport = await createSocketTransport({ listen, self, logger: silentLogger, prover });
+  onTestFinished(() => transport.close());
+  const known = { history: firstHistory(CLUSTER), founders: [], version: 10 };
+  await transport.meet({ initialMembers: [], known });
+}
+
+test('a cluster whose disks were all replaced since is not recovered from an old one', async () => {
+  await live(2, 'successor');
+  await expect(recover()).rejects.toThrow(errorWith('QUORUM_AT_RISK', 'r2', addresses[1]!));
+  expect(existsSync(join(folder, 'new'))).toBe(false);
+});
+
+test('what a damaged folder knows of the voters counts, though another one is taken', async () => {
+  const later = [1, 4, 5].map((number) => ({
+    id: number === 1 ? MEMBER : asMemberId(`r${number}`),
+    ...{ name: `r${number}`, peerAddress: addresses[number - 1]! },
+  }));
+  const founders = { voters: later, learners: [] };
+  const damaged = join(folder, 'damaged');
+  await storeMember(await openStorage(damaged), { trim: true, founders });
+  for (const name of readdirSync(damaged).filter((each) => /^(current-)?state/.test(each)))
+    rmSync(join(damaged, name), { recursive: true });
+  await live(4, 'r4');
+  await live(5, 'r5');
+  const folders = [damaged, join(folder, 'r1')];
+  await expect(recover({ folders })).rejects.toThrow(errorWith('QUORUM_AT_RISK', 'r4, r5'));
+});
+
+test('members that hang are not dead', async () => {
+  for (const address of addresses.slice(1, 3)) {
+    const hung = createServer(() => {});
+    const { port } = new URL(`http://${address}`);
+    await new Promise<void>((resolve) => hung.listen(Number(port), '127.0.0.1', resolve));
+    onTestFinished(() => void hung.close());
+  }
+  await expect(recover({ answerMs: 200 })).rejects.toThrow(errorWith('QUORUM_AT_RISK', 'r2, r3'));
+});
+
+test('one of a minority that wants a proof is told from a living cluster by who has one', async () => {
+  await live(2, 'r2', proverOf('r2'));
+  await expect(recover()).rejects.toThrow(
+    errorWith('QUORUM_AT_RISK', addresses[1]!, '--join-secret-file'),
+  );
+  const trust = { cluster: 'rollcall', joinSecret: new Secret(Buffer.from('s'.repeat(32))) };
+  const { answering } = await recover({ trust, isDryRun: true });
+  expect(answering.map(({ name }) => name)).toEqual(['r2']);
+  // It may hold more than the folders.
+  await expect(recover({ trust })).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: QUORUM_AT_RISK: r2 answers: stop it and name its folder too, it may hold more]`,
+  );
+  const wrong = {
+    trust: { cluster: 'rollcall', joinSecret: new Secret(Buffer.from('another secret')) },
+    out: join(folder, 'n'),
+  };
+  const refusal = await recover(wrong).then(() => '', String);
+  expect(redact(refusal, { address: addresses[1]! })).toMatchInlineSnapshot(
+    `"RollcallError: QUORUM_AT_RISK: a member answers at <address>, and tells only members whether the cluster lives: it does not accept the credentials that were given. Join that one if it does, else stop r2 and name its folder too"`,
+  );
+});
+
+test('nothing is written into a folder that survives', async () => {
+  const before = readdirSync(join(folder, 'r1'));
+  const out = join(folder, 'r1', 'new');
+  await expect(recover({ out })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+  expect(readdirSync(join(folder, 'r1'))).toEqual(before);
+  const file = join(folder, 'r1', 'identity.json');
+  await expect(recover({ folders: [file] })).rejects.toThrow(errorWith('INVALID_ARGUMENT', file));
+  await expect(recover({ out: file })).rejects.toMatchObject({
+    code: 'INVALID_ARGUMENT',
+  });
+});

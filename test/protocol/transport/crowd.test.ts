@@ -1,0 +1,66 @@
+/**
+ * Goal: whoever reaches the peer port may open connections without end, and a member keeps its descriptors for its
+ * log and its members. They stay linked, and one that comes anew gets in.
+ */
+import { once } from 'node:events';
+import { type ClientHttp2Session, connect } from 'node:http2';
+import { expect, it, onTestFinished } from 'vitest';
+import {
+  createSocketTransport,
+  type SocketTransport,
+} from '../../../src/transport/socket-transport.js';
+import { firstHistory } from '../../../src/types/history.js';
+import { PEER_CONNECTIONS_MAX } from '../../../src/types/limits.js';
+import { CLUSTER, forward, memberId, Recorder, until } from '../../support/contract/transport.js';
+import { silentLogger } from '../../support/transport/support.js';
+
+const known = { history: firstHistory(CLUSTER), founders: [], version: 10 };
+
+async function open(name: string): Promise<{ transport: SocketTransport; recorder: Recorder }> {
+  const self = { id: memberId(name), name };
+  const transport = await createSocketTransport({
+    ...{ listen: '127.0.0.1:0', self, logger: silentLogger },
+  });
+  onTestFinished(() => transport.close());
+  await transport.meet({ initialMembers: [], known });
+  const recorder = new Recorder();
+  transport.start(recorder);
+  return { transport, recorder };
+}
+
+/** They speak HTTP/2 and answer its pings: nothing is wrong with them but their number. */
+async function crowd(address: string, count: number): Promise<{ readonly size: number }> {
+  const sessions = new Set<ClientHttp2Session>();
+  for (let i = 0; i < count; i++) {
+    const session = connect(`http://${address}`);
+    sessions.add(session);
+    session.on('error', () => {});
+    session.once('close', () => sessions.delete(session));
+    await once(session, 'connect');
+  }
+  onTestFinished(() => {
+    for (const session of sessions) session.destroy();
+  });
+  return sessions;
+}
+
+it('keeps its members and few others, however many come', async () => {
+  const [a, b, c] = [await open('a'), await open('b'), await open('c')];
+  const places = { a, b, c };
+  const peers = Object.entries(places).map(([name, { transport }]) => {
+    return { id: memberId(name), name, peerAddress: transport.address };
+  });
+  for (const { transport } of [a, b]) transport.setPeers(peers);
+  await until(() => expect(a.recorder.connects).toContain(memberId('b')));
+  await until(() => expect(b.recorder.connects).toContain(memberId('a')));
+
+  const strangers = await crowd(a.transport.address, 3 * PEER_CONNECTIONS_MAX);
+  await until(() => expect(strangers.size).toBeLessThan(PEER_CONNECTIONS_MAX));
+  expect(strangers.size).toBeGreaterThan(PEER_CONNECTIONS_MAX / 2);
+  b.transport.send(memberId('a'), [forward(1)]);
+  await until(() => expect(a.recorder.received).toHaveLength(1));
+  expect(b.recorder.connects.filter((id) => id === memberId('a'))).toHaveLength(1);
+
+  c.transport.setPeers(peers);
+  await until(() => expect(c.recorder.connects).toContain(memberId('a')));
+});

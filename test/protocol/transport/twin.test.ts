@@ -1,0 +1,93 @@
+/**
+ * Goal: one process speaks for a member. A second one under its id is refused while the first answers, and takes
+ * over at once from one that does not: a power loss leaves streams that look open. Whoever answers at the member's
+ * address is that member, whatever others say: a pause of its process let them in.
+ */
+import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
+import {
+  createSocketTransport,
+  type SocketTransport,
+} from '../../../src/transport/socket-transport.js';
+import { firstHistory } from '../../../src/types/history.js';
+import { CLUSTER, forward, memberId, Recorder, until } from '../../support/contract/transport.js';
+import { mentioning } from '../../support/errors.js';
+import { helloFrame, messageFrames, RawLink } from '../../support/raw-link.js';
+import { silentLogger } from '../../support/transport/support.js';
+
+let transport: SocketTransport;
+let recorder: Recorder;
+const links: RawLink[] = [];
+
+beforeEach(async () => {
+  const self = { id: memberId('a'), name: 'a' };
+  const options = { listen: '127.0.0.1:0', self, logger: silentLogger };
+  transport = await createSocketTransport(options);
+  await transport.meet({
+    initialMembers: [],
+    known: { history: firstHistory(CLUSTER), founders: [], version: 10 },
+  });
+  recorder = new Recorder();
+  transport.start(recorder);
+});
+
+afterEach(async () => {
+  for (const link of links.splice(0)) link.close();
+  await transport.close();
+});
+
+/** A process that runs as b; `answers`: it is alive. */
+function speak(answers: boolean): RawLink {
+  const link = new RawLink(transport.address, answers);
+  links.push(link);
+  link.say(helloFrame({ history: firstHistory(CLUSTER), memberId: memberId('b') }));
+  return link;
+}
+
+const isGreeted = ({ kinds }: RawLink): boolean => kinds.includes('hello');
+const something = (): Buffer[] => messageFrames([forward(1)]);
+
+it('a second process is refused while the first answers, and nothing of it is heard', async () => {
+  const first = speak(true);
+  await until(() => expect(isGreeted(first)).toBe(true));
+  const second = speak(true);
+  second.say(...something());
+  const reason = mentioning(memberId('b'));
+  expect(await second.ended).toEqual({ isRefused: true, reason });
+  expect([isGreeted(second), first.end, recorder.received]).toEqual([false, undefined, []]);
+  first.say(...something());
+  await until(() => expect(recorder.received).not.toEqual([]));
+});
+
+it('one that returns takes over from a stream that nobody answers on', async () => {
+  const lost = speak(false);
+  await until(() => expect(isGreeted(lost)).toBe(true));
+  const back = speak(true);
+  await until(() => expect(isGreeted(back)).toBe(true));
+  await until(() => expect(lost.end).toBeDefined());
+  back.say(...something());
+  await until(() => expect(recorder.received).not.toEqual([]));
+});
+
+it('the process at the address of the member takes its place back from a stranger that answers', async () => {
+  const self = { id: memberId('b'), name: 'b' };
+  const member = await createSocketTransport({ listen: '127.0.0.1:0', self, logger: silentLogger });
+  onTestFinished(() => member.close());
+  const stranger = speak(true);
+  await until(() => expect(isGreeted(stranger)).toBe(true));
+  transport.setPeers([{ ...self, peerAddress: member.address }]);
+  const known = { history: firstHistory(CLUSTER), founders: [], version: 10 };
+  await member.meet({ initialMembers: [], known });
+  member.setPeers([{ id: memberId('a'), name: 'a', peerAddress: transport.address }]);
+  member.start(new Recorder());
+  await until(() => expect(stranger.end).toBeDefined());
+  expect(stranger.end?.reason).toMatchInlineSnapshot(`"replaced by a newer link"`);
+  const again = speak(true);
+  await until(() =>
+    expect(again.end).toEqual({ isRefused: true, reason: mentioning(memberId('b')) }),
+  );
+  await until(() => {
+    member.send(memberId('a'), [forward(1)]);
+    expect(recorder.received).not.toEqual([]);
+  });
+  expect(isGreeted(again)).toBe(false);
+});

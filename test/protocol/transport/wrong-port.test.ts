@@ -1,0 +1,42 @@
+/** Goal: who takes another port of a member for that of members is told so. Method: real servers that are no peers. */
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { Server, ServerCredentials } from '@grpc/grpc-js';
+import { expect, onTestFinished, test } from 'vitest';
+import { askOnce, PEER_SERVICE } from '../../../src/transport/grpc/service.js';
+import { mentioning } from '../../support/errors.js';
+
+const join = (port: number) =>
+  askOnce({
+    ...{ address: `127.0.0.1:${port}`, method: PEER_SERVICE.Join, timeoutMs: 5_000 },
+    request: {
+      ...{ name: '', memberId: '', peerAddress: '', clusterId: '' },
+      generation: 1,
+      mark: '',
+    },
+    prover: undefined,
+  });
+
+test('a port for clients', async () => {
+  const server = new Server();
+  onTestFinished(() => server.forceShutdown());
+  const port = await new Promise<number>((resolve, reject) => {
+    const insecure = ServerCredentials.createInsecure();
+    server.bindAsync('127.0.0.1:0', insecure, (error, bound) =>
+      error ? reject(error) : resolve(bound),
+    );
+  });
+  await expect(join(port)).rejects.toMatchObject({
+    message: mentioning(`127.0.0.1:${port}`, ' 8656'),
+  });
+});
+
+test('a port for metrics and health', async () => {
+  const server = createServer((_, response) => response.end('ok'));
+  onTestFinished(() => void server.close());
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  const { port } = server.address() as AddressInfo;
+  await expect(join(port)).rejects.toMatchObject({
+    message: mentioning(`127.0.0.1:${port}`, ' 8656'),
+  });
+});

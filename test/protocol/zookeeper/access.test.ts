@@ -1,0 +1,129 @@
+/** ZooKeeper's clients in a cluster that enforces its rules: they say who they are once they have a session. */
+import { createHash } from 'node:crypto';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import * as code from '../../../src/doors/zookeeper/jute/codes.js';
+import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { FAILURES_FREE } from '../../../src/trust/patience.js';
+import { STRANGER_FRAME_BYTES_MAX } from '../../../src/types/limits.js';
+import { auth, create, exists, get, Talk } from '../../support/doors/zookeeper/talk.js';
+
+const hash = (user: string) => createHash('sha1').update(`${user}:secret`).digest('base64');
+
+let cluster: TestCluster;
+let address: string;
+/** Of an admin. */
+let token: string;
+beforeAll(async () => {
+  cluster = await startTestCluster({ zookeeper: true, members: 1 });
+  address = cluster.members[0]!.zookeeper!;
+  const client = cluster.connect();
+  const { admin } = client;
+  await client.create('/config', 'x');
+  await client.create('/services', '');
+  await admin.access.setRoles(`digest:ann:${hash('ann')}`, ['operator']);
+  await admin.access.setRoles(`digest:bob:${hash('bob')}`, ['service']);
+  token = await admin.access.createToken('root', { roles: ['admin'] });
+  // Whoever has no role is sent away once; he may come again, and say who he is.
+  const stranger = await Talk.begin(address);
+  await cluster.connect({ token }).admin.access.setMode('enforce');
+  await stranger.ended();
+});
+afterAll(() => cluster.close());
+
+async function codes(user: string | undefined): Promise<number[]> {
+  const talk = await Talk.begin(address);
+  if (user !== undefined) expect((await talk.do(...auth('digest', `${user}:secret`))).code).toBe(0);
+  const found = [];
+  const node = `/services/${user}`;
+  for (const request of [get('/config'), create(`/config/${user}`, ''), create(node)])
+    found.push((await talk.do(...request)).code);
+  talk.close();
+  return found;
+}
+
+it('a user has the roles of his name and password, and nobody else has any', async () => {
+  expect(await codes(undefined)).toEqual([code.NO_AUTH, code.NO_AUTH, code.NO_AUTH]);
+  expect(await codes('ann')).toEqual([code.OK, code.OK, code.OK]);
+  expect(await codes('bob')).toEqual([code.NO_AUTH, code.NO_AUTH, code.OK]);
+});
+
+it('a stranger is told the same of a node that is there and of one that is not', async () => {
+  const talk = await Talk.begin(address);
+  for (const path of ['/config', '/absent'])
+    expect((await talk.do(...exists(path))).code).toBe(code.NO_AUTH);
+  talk.close();
+});
+
+it('words that tell of others are for operators; whether it lives is for anybody', async () => {
+  const said = async (word: string) => {
+    const talk = new Talk(address);
+    talk.raw(Buffer.from(word));
+    return talk.rest();
+  };
+  expect(await said('ruok')).toBe('imok');
+  for (const word of ['cons', 'dump', 'wchp', 'stat'])
+    expect(await said(word)).toBe(`${word} is not executed because it is not in the whitelist.\n`);
+});
+
+it('of a stranger who comes and goes no session is left, and of others it is', async () => {
+  const { admin } = cluster.connect({ token });
+  const open = async (): Promise<number[]> => {
+    const found = [];
+    for await (const { id } of admin.sessions()) found.push(id);
+    return found;
+  };
+  const stranger = await Talk.begin(address);
+  const ann = await Talk.begin(address);
+  expect((await ann.do(...auth('digest', 'ann:secret'))).code).toBe(0);
+  const [nobody, known] = [stranger, ann].map(({ welcome }) => Number(welcome.session));
+  expect(await open()).toEqual(expect.arrayContaining([nobody, known]));
+  stranger.close();
+  ann.close();
+  await expect.poll(open).not.toContain(nobody);
+  expect(await open()).toContain(known);
+});
+
+it('who has no role when rules begin to be enforced loses his session, and who has one keeps it without a word', async () => {
+  const { admin } = cluster.connect({ token });
+  await admin.access.setMode('open');
+  const [nobody, ann] = [await Talk.begin(address), await Talk.begin(address)];
+  expect((await ann.do(...auth('digest', 'ann:secret'))).code).toBe(code.OK);
+  expect((await nobody.do(...create('/services/nobody', '', 1))).code).toBe(code.OK);
+  expect((await ann.do(...create('/services/worker', '', 1))).code).toBe(code.OK);
+  await admin.access.setMode('enforce');
+  await nobody.ended();
+  // As its client would, before it says who it is.
+  const { session, password } = ann.welcome;
+  const again = await Talk.begin(address, { session, password });
+  expect(again.welcome.session).toBe(session);
+  expect((await again.do(...auth('digest', 'ann:secret'))).code).toBe(code.OK);
+  await expect
+    .poll(async () => (await again.do(...exists('/services/nobody'))).code)
+    .toBe(code.NO_NODE);
+  expect((await again.do(...exists('/services/worker'))).code).toBe(code.OK);
+  again.close();
+});
+
+it('who tries one password after the other waits, and is answered in the end', async () => {
+  const talk = await Talk.begin(address);
+  for (let i = 0; i < FAILURES_FREE + 4; i++) {
+    expect((await talk.do(...auth('digest', `eve:guess ${i}`))).code).toBe(code.OK);
+    expect((await talk.do(...exists('/config'))).code).toBe(code.NO_AUTH);
+  }
+  talk.close();
+});
+
+it('a user whose name could pass for several is nobody', async () => {
+  const talk = await Talk.begin(address);
+  expect((await talk.do(...auth('digest', 'eve\ncert:secret'))).code).toBe(code.AUTH_FAILED);
+});
+
+it('a stranger sends no long messages, and who has said who he is does', async () => {
+  const data = 'x'.repeat(STRANGER_FRAME_BYTES_MAX + 1);
+  const stranger = await Talk.begin(address);
+  await expect(stranger.do(...create('/config/long', data))).rejects.toThrow('is over');
+  const ann = await Talk.begin(address);
+  ann.do(...auth('digest', 'ann:secret'));
+  expect((await ann.do(...create('/config/long', data))).code).toBe(code.OK);
+  ann.close();
+});

@@ -1,0 +1,127 @@
+/**
+ * G6. Goal: at ZooKeeper's port too, whoever lacks a grant learns nothing of what is there. Method: each of its requests, once for
+ * a node that exists and once for one that does not: answers, bytes and events must be the same but for the path.
+ */
+import { createHash } from 'node:crypto';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import * as code from '../../../src/doors/zookeeper/jute/codes.js';
+import * as op from '../../../src/doors/zookeeper/jute/opcodes.js';
+import type { JuteReader } from '../../../src/doors/zookeeper/jute/reader.js';
+import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import * as ask from '../../support/doors/zookeeper/talk.js';
+
+/** Of the same length, which is a multiple of four. */
+const THERE = '/vault-a';
+const ABSENT = '/wault-a';
+const bob = `digest:bob:${createHash('sha1').update('bob:secret').digest('base64')}`;
+
+let cluster: TestCluster;
+let address: string;
+beforeAll(async () => {
+  cluster = await startTestCluster({ zookeeper: true, members: 1 });
+  address = cluster.members[0]!.zookeeper!;
+  const client = cluster.connect();
+  await client.create(THERE, 'x');
+  await client.create(`${THERE}/below`, 'x');
+  await client.create('/inbox', 'x');
+  const { access } = client.admin;
+  await access.setRole('elsewhere', ['read /inbox', 'write /inbox']);
+  await access.setRoles(bob, ['elsewhere']);
+  const token = await access.createToken('root', { roles: ['admin'] });
+  // Whoever has no role is sent away once; he may come again.
+  const stranger = await ask.Talk.begin(address);
+  await cluster.connect({ token }).admin.access.setMode('enforce');
+  await stranger.ended();
+});
+afterAll(() => cluster.close());
+
+type Asked = (path: string) => ask.Request;
+const byPath =
+  (opcode: number, ...numbers: number[]): Asked =>
+  (path) => [
+    opcode,
+    (writer) => {
+      writer.text(path);
+      for (const number of numbers) writer.int(number);
+    },
+  ];
+const watches = (kind: keyof ask.Watched, zxid: number): Asked => {
+  return (path) => ask.setWatches(zxid, { [kind]: [path] });
+};
+
+const REQUESTS: readonly (readonly [string, Asked])[] = [
+  ['create', (path) => ask.create(path)],
+  ['create below', (path) => ask.create(`${path}/new`)],
+  ['create in sequence', (path) => ask.create(`${path}/n-`, '', 2)],
+  ['delete', (path) => ask.remove(path)],
+  ['exists', (path) => ask.exists(path)],
+  ['exists, with a watch', (path) => ask.exists(path, true)],
+  ['getData', (path) => ask.get(path, true)],
+  ['setData', (path) => ask.set(path, 'y')],
+  ['getACL', byPath(op.GET_ACL)],
+  ['getChildren', (path) => ask.children(path, true)],
+  ['getChildren2', byPath(op.GET_CHILDREN_2, 0)],
+  ['getAllChildrenNumber', byPath(op.GET_ALL_CHILDREN_NUMBER)],
+  ['getEphemerals', byPath(op.GET_EPHEMERALS)],
+  ['sync', byPath(op.SYNC)],
+  ['checkWatches', byPath(op.CHECK_WATCHES, 3)],
+  ['addWatch', (path) => ask.addWatch(path, false)],
+  ['addWatch for all below', (path) => ask.addWatch(path, true)],
+  ['multi', (path) => ask.transaction(ask.check(path, 0))],
+  [
+    'multi, behind what is allowed',
+    (path) => ask.transaction(ask.set('/inbox', 'y'), ask.set(path, 'y')),
+  ],
+  ['setWatches, data', watches('data', 1)],
+  ['setWatches, exist', watches('exist', 1)],
+  ['setWatches, child', watches('child', 1)],
+  ['setWatches, persistent', watches('persistent', 1)],
+  ['setWatches, recursive', watches('recursive', 1)],
+];
+
+/** The answer and all that came before it, as text. */
+async function told(user: string | undefined, path: string, asked: Asked): Promise<string> {
+  const talk = await ask.Talk.begin(address);
+  if (user !== undefined) await talk.do(...ask.auth('digest', user));
+  talk.ask(asked(path), [op.WHO_AM_I, undefined, 99]);
+  const heard = [];
+  for (;;) {
+    const frame = await talk.frame();
+    const xid = frame?.int();
+    if (frame === undefined || xid === 99) break;
+    // Zxids tell how much was written, whoever wrote it.
+    frame.long();
+    heard.push(`${xid}: ${restOf(frame)}`);
+  }
+  talk.close();
+  return heard.join('\n').replaceAll(path.slice(1), 'NAME');
+}
+
+/** Each byte as a character. */
+function restOf(frame: JuteReader): string {
+  const bytes = Buffer.alloc(frame.remaining);
+  for (let i = 0; i < bytes.length; i += 4) {
+    if (bytes.length - i >= 4) bytes.writeInt32BE(frame.int(), i);
+    else for (let last = i; last < bytes.length; last++) bytes[last] = frame.flag() ? 1 : 0;
+  }
+  return JSON.stringify(bytes.toString('latin1'));
+}
+
+describe.each([
+  ['a stranger', undefined],
+  ['somebody with grants elsewhere', 'bob:secret'],
+])('%s is told the same of what is there and what is not', (_, user) => {
+  test.each(REQUESTS)('by %s', async (_name, asked) => {
+    expect(await told(user, ABSENT, asked)).toBe(await told(user, THERE, asked));
+  });
+});
+
+test('a session is refused in the same words whether it is there or not', async () => {
+  const living = await ask.Talk.begin(address);
+  const password = Buffer.alloc(16, 7);
+  const other = (session: number) => ask.Talk.begin(address, { session, password });
+  const [there, absent] = [await other(living.welcome.session), await other(77_777)];
+  expect(there.welcome).toEqual(absent.welcome);
+  expect(code.NO_AUTH).toBe((await living.do(...ask.get(THERE))).code);
+  living.close();
+});

@@ -1,0 +1,58 @@
+/** What is counted of this door, where operators look: the metrics of its member, and "mntr". */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { openZooKeeperDoor } from '../../../src/doors/zookeeper/server.js';
+import { startMember } from '../../../src/server/main.js';
+import { eventually, SILENT } from '../../support/doors/grpc/harness.js';
+import { children, create, exists, get, set, Talk } from '../../support/doors/zookeeper/talk.js';
+
+it('requests by type and result, connections and watches', async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), 'rollcall-zookeeper-'));
+  const member = await startMember({
+    name: 'a',
+    dataDir,
+    initialMembers: [{ name: 'a', peerAddress: '127.0.0.1:1' }],
+    peerListen: '127.0.0.1:0',
+    clientAddress: '127.0.0.1:2',
+    httpAddress: '127.0.0.1:3',
+    logger: SILENT,
+    doors: [{ listen: '127.0.0.1:0', open: openZooKeeperDoor }],
+  });
+  onTestFinished(async () => {
+    await member.close();
+    rmSync(dataDir, { recursive: true });
+  });
+  await eventually(() => member.service.status().hasQuorum);
+  const { address } = member.doors[0]!;
+  const talk = await Talk.begin(address);
+  for (const request of [create('/a'), get('/a', true), children('/a', true), exists('/b', true)])
+    await talk.do(...request);
+  const read = async (name: string): Promise<string[]> => {
+    const text = await member.metrics.registry.getSingleMetricAsString(name);
+    return text.split('\n').filter((line) => line.startsWith('rollcall_'));
+  };
+  expect(await read('rollcall_requests_total')).toEqual([
+    'rollcall_requests_total{method="ZooKeeper/create",code="OK"} 1',
+    'rollcall_requests_total{method="ZooKeeper/getData",code="OK"} 1',
+    'rollcall_requests_total{method="ZooKeeper/getChildren",code="OK"} 1',
+    'rollcall_requests_total{method="ZooKeeper/exists",code="NO_NODE"} 1',
+  ]);
+  expect(await read('rollcall_door_connections')).toEqual([
+    'rollcall_door_connections{door="zookeeper"} 1',
+  ]);
+  const watches = (count: number) => [`rollcall_door_watches{door="zookeeper"} ${count}`];
+  expect(await read('rollcall_door_watches')).toEqual(watches(3));
+  talk.ask(set('/a', ''));
+  expect(await talk.event()).toBe('dataChanged /a');
+  expect(await read('rollcall_door_watches')).toEqual(watches(2));
+
+  const operator = new Talk(address);
+  operator.raw(Buffer.from('mntr'));
+  const said = await operator.rest();
+  expect(said).toContain('zk_server_state\tleader\n');
+  expect(said).toMatch(/zk_packets_received\t[5-9]\n/);
+  expect(said).toMatch(/zk_min_proposal_size\t\d+\n/);
+  talk.close();
+});

@@ -1,0 +1,61 @@
+/** Goal: who may only register learns by ZooKeeper's protocol what its clients need for that, and nothing else of others. */
+import { createHash } from 'node:crypto';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { Client } from '../../../src/client/index.js';
+import { NO_AUTH, NO_NODE, OK } from '../../../src/doors/zookeeper/jute/codes.js';
+import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { auth, create, exists, type Heard, Talk } from '../../support/doors/zookeeper/talk.js';
+
+const AT = { address: '10.0.0.1', port: 80 };
+const EPHEMERAL = 1;
+
+let cluster: TestCluster;
+let talk: Talk;
+let ann: Client;
+beforeAll(async () => {
+  cluster = await startTestCluster({ zookeeper: true, members: 1 });
+  const { access } = cluster.connect().admin;
+  const token = await access.createToken('ann', { roles: ['admin'] });
+  ann = cluster.connect({ token });
+  for (const service of ['web-pay', 'db']) await ann.register(service, AT, { id: 'a' });
+  await access.setRole('web', ['register web-*']);
+  const hash = createHash('sha1').update('web:secret').digest('base64');
+  await access.setRoles(`digest:web:${hash}`, ['web']);
+  const stranger = await Talk.begin(cluster.zookeeper);
+  await ann.admin.access.setMode('enforce');
+  await stranger.ended();
+  talk = await Talk.begin(cluster.zookeeper);
+  await talk.do(...auth('digest', 'web:secret'));
+});
+afterAll(() => cluster.close());
+
+/** All numbers of a stat, but whose the node is. */
+function numbersIn({ body }: Heard): readonly number[] {
+  const before = [body.long(), body.long(), body.long(), body.long()];
+  const versions = [body.int(), body.int(), body.int()];
+  body.long();
+  return [...before, ...versions, body.int(), body.int(), body.long()];
+}
+
+test.each(['/', '/services', '/services/web-pay', '/services/web-pay/a'])(
+  'he may look whether %s is there, and learns no more of it',
+  async (path) => {
+    const heard = await talk.do(...exists(path));
+    expect([heard.code, new Set(numbersIn(heard))]).toEqual([OK, new Set([0])]);
+  },
+);
+
+test('he sees all of his own instance', async () => {
+  const path = '/services/web-pay/b';
+  await talk.do(...create(path, JSON.stringify(AT), EPHEMERAL));
+  expect(Math.max(...numbersIn(await talk.do(...exists(path))))).toBeGreaterThan(0);
+});
+
+test('he learns nothing of other places, and is told of no changes on the way to his own', async () => {
+  for (const path of ['/services/db', '/services/db/a', '/config'])
+    expect((await talk.do(...exists(path))).code).toBe(NO_AUTH);
+  await talk.do(...exists('/services/web-pay', true));
+  await ann.set('/services/web-pay', 'x');
+  // An event would come before this answer.
+  expect((await talk.do(...exists('/services/web-pay/c'))).code).toBe(NO_NODE);
+});

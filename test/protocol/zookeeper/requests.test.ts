@@ -1,0 +1,250 @@
+/** What ZooKeeper's clients ask, and the answers that their libraries branch on. */
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import * as code from '../../../src/doors/zookeeper/jute/codes.js';
+import * as op from '../../../src/doors/zookeeper/jute/opcodes.js';
+import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import {
+  auth,
+  check,
+  children,
+  create,
+  exists,
+  get,
+  type Heard,
+  type Request,
+  remove,
+  set,
+  Talk,
+  transaction,
+  writeAcl,
+} from '../../support/doors/zookeeper/talk.js';
+
+const EPHEMERAL = 1;
+const SEQUENTIAL = 2;
+
+let cluster: TestCluster;
+let talk: Talk;
+let root: string;
+let last = 0;
+beforeAll(async () => {
+  cluster = await startTestCluster({ members: 1, zookeeper: true });
+  talk = await begin();
+});
+beforeEach(async () => {
+  root = `/test${++last}`;
+  await talk.do(...create(root));
+});
+afterAll(() => cluster.close());
+
+const begin = (): Promise<Talk> => Talk.begin(cluster.zookeeper);
+
+/** All in one write. */
+async function answers(requests: readonly Request[], by = talk): Promise<Heard[]> {
+  by.ask(...requests);
+  const heard: Heard[] = [];
+  while (heard.length < requests.length) heard.push(await by.hear());
+  return heard;
+}
+
+async function codes(requests: readonly Request[], by = talk): Promise<number[]> {
+  return (await answers(requests, by)).map((heard) => heard.code);
+}
+
+const path = (opcode: number, at: string): Request => [opcode, (writer) => writer.text(at)];
+
+it('failures have the numbers that clients know', async () => {
+  const wanted: [Request, number][] = [
+    [create(`${root}/a`), code.OK],
+    [create(`${root}/a`), code.NODE_EXISTS],
+    [create(`${root}/none/a`), code.NO_NODE],
+    [create(`${root}/a/`), code.BAD_ARGUMENTS],
+    [create(`${root}/e`, '', EPHEMERAL), code.OK],
+    [create(`${root}/e/a`), code.NO_CHILDREN_FOR_EPHEMERALS],
+    [get(`${root}/none`), code.NO_NODE],
+    [exists(`${root}/none`), code.NO_NODE],
+    [children(`${root}/none`), code.NO_NODE],
+    [set(`${root}/a`, '', 3), code.BAD_VERSION],
+    [set(`${root}/none`, ''), code.NO_NODE],
+    [remove(root), code.NOT_EMPTY],
+    [remove(`${root}/a`, 1), code.BAD_VERSION],
+    [remove('/'), code.BAD_ARGUMENTS],
+    [remove('/zookeeper/config'), code.BAD_ARGUMENTS],
+    [path(op.GET_ACL, `${root}/none`), code.NO_NODE],
+    [path(op.GET_ALL_CHILDREN_NUMBER, `${root}/none`), code.NO_NODE],
+    [[op.RECONFIG, () => {}], code.RECONFIG_DISABLED],
+    [[op.GET_DATA], code.MARSHALLING_ERROR],
+    [exists(root), code.OK],
+  ];
+  expect(await codes(wanted.map(([request]) => request))).toEqual(wanted.map(([, one]) => one));
+});
+
+it('answers come in the order of the requests, each with its number and a zxid that never falls', async () => {
+  const requests = Array.from({ length: 3_000 }, (_, i): Request => {
+    if (i % 3 === 0) return create(`${root}/${i}`);
+    return i % 3 === 1 ? get(`${root}/${i - 1}`) : get(`${root}/${i + 1}`);
+  });
+  const heard = await answers(requests);
+  expect(heard.map(({ code }) => code)).toEqual(requests.map((_, i) => (i % 3 < 2 ? 0 : -101)));
+  for (const [i, { xid, zxid }] of heard.entries()) {
+    expect(xid).toBe(heard[0]!.xid + i);
+    if (i > 0) expect(zxid).toBeGreaterThanOrEqual(heard[i - 1]!.zxid);
+  }
+});
+
+it('sequence numbers go on from all that were ever created', async () => {
+  const sequential = create(`${root}/s-`, '', SEQUENTIAL);
+  const heard = await answers([create(`${root}/a`), remove(`${root}/a`), sequential, sequential]);
+  expect(heard.slice(2).map(({ body }) => body.text())).toEqual([
+    `${root}/s-0000000001`,
+    `${root}/s-0000000002`,
+  ]);
+});
+
+it('a transaction happens whole or not at all, and says which operation was in its way', async () => {
+  const good = [
+    create(`${root}/a`),
+    set(`${root}/a`, '1'),
+    check(`${root}/a`, 1),
+    remove(`${root}/a`),
+  ];
+  const [done] = await answers([transaction(...good)]);
+  expect(resultsIn(done!)).toEqual([op.CREATE, op.SET_DATA, op.CHECK, op.DELETE]);
+  for (const [bad, reason] of [
+    [check(`${root}/b`, 7), code.BAD_VERSION],
+    [create(`${root}/b`), code.NODE_EXISTS],
+    [create(`${root}//c`), code.BAD_ARGUMENTS],
+    [create(`${root}/c`, '', 0, []), code.INVALID_ACL],
+  ] as const) {
+    const [failed] = await answers([transaction(create(`${root}/b`), bad, create(`${root}/d`))]);
+    expect(failed!.code).toBe(code.OK);
+    expect(resultsIn(failed!)).toEqual([code.OK, reason, code.NOT_TRIED]);
+  }
+  expect(await codes([exists(`${root}/b`), transaction()])).toEqual([code.NO_NODE, code.OK]);
+});
+
+/** Opcodes of what was done, or codes when nothing was. */
+function resultsIn({ body }: Heard): number[] {
+  const results: number[] = [];
+  for (;;) {
+    const opcode = body.int();
+    if (body.flag()) return results;
+    body.int();
+    results.push(opcode === -1 ? body.int() : opcode);
+    if (opcode === op.CREATE) body.text();
+    if (opcode === op.SET_DATA) for (let left = 68; left > 0; left -= 4) body.int();
+  }
+}
+
+it('several reads are one answer of one moment, a missing node among them', async () => {
+  const reads: Request = [
+    op.MULTI_READ,
+    (writer) => {
+      for (const [opcode, write] of [get(root), children(root), get(`${root}/none`)]) {
+        writer.int(opcode);
+        writer.flag(false);
+        writer.int(-1);
+        write!(writer);
+      }
+      writer.int(-1);
+      writer.flag(true);
+      writer.int(-1);
+    },
+  ];
+  const [{ code: header, body }] = (await answers([reads])) as [Heard];
+  expect([header, body.int(), body.flag(), body.int()]).toEqual([0, op.GET_DATA, false, 0]);
+  expect(body.bytes()).toHaveLength(0);
+  for (let left = 68; left > 0; left -= 4) body.int();
+  expect([body.int(), body.flag(), body.int()]).toEqual([op.GET_CHILDREN, false, 0]);
+  expect(body.int()).toBe(0);
+  expect([body.int(), body.flag(), body.int(), body.int()]).toEqual([-1, false, -101, -101]);
+});
+
+it('lists keep out whom they do not name, and open to who proves to be somebody', async () => {
+  const [ann, bob] = await Promise.all([begin(), begin()]);
+  expect(await codes([auth('digest', 'ann:secret')], ann)).toEqual([code.OK]);
+  const own = [{ permissions: 31, scheme: 'auth', id: '' }];
+  const nonsense = [{ permissions: 31, scheme: 'magic', id: 'x' }];
+  expect(
+    await codes([create(`${root}/a`, 'x', 0, own), create(`${root}/b`, '', 0, nonsense)], ann),
+  ).toEqual([code.OK, code.INVALID_ACL]);
+  const asks = [
+    get(`${root}/a`),
+    set(`${root}/a`, ''),
+    create(`${root}/a/b`),
+    create(`${root}/c`, '', 0, own),
+  ];
+  expect(await codes(asks, bob)).toEqual([
+    code.NO_AUTH,
+    code.NO_AUTH,
+    code.NO_AUTH,
+    code.INVALID_ACL,
+  ]);
+  // Who asked before is not yet who asks after.
+  const proof = [get(`${root}/a`), auth('digest', 'ann:secret'), get(`${root}/a`)];
+  expect(await codes(proof, bob)).toEqual([code.NO_AUTH, code.OK, code.OK]);
+  const readers = [{ permissions: 1, scheme: 'world', id: 'anyone' }];
+  const open: Request = [
+    op.SET_ACL,
+    (writer) => {
+      writer.text(`${root}/a`);
+      writeAcl(writer, readers);
+      writer.int(-1);
+    },
+  ];
+  expect(await codes([open], ann)).toEqual([code.OK]);
+  expect(await codes([get(`${root}/a`), set(`${root}/a`, '')])).toEqual([code.OK, code.NO_AUTH]);
+  ann.close();
+  bob.close();
+});
+
+it('an unknown way to prove oneself is refused, and ends the connection', async () => {
+  const stranger = await begin();
+  expect(await codes([auth('kerberos', 'x')], stranger)).toEqual([code.AUTH_FAILED]);
+  await stranger.ended();
+});
+
+it('an operation that there is not is refused, and ends the connection', async () => {
+  const stranger = await begin();
+  expect(await codes([[4711]], stranger)).toEqual([code.UNIMPLEMENTED]);
+  await stranger.ended();
+});
+
+it('all children are answered, however many, in their place among the answers', async () => {
+  const names = Array.from({ length: 60_000 }, (_, i) => `log-${String(i).padStart(10, '0')}`);
+  for (let i = 0; i < names.length; i += 1_000) {
+    const some = names.slice(i, i + 1_000).map((name) => create(`${root}/${name}`));
+    await talk.do(...transaction(...some));
+  }
+  const list = children(root);
+  const heard = await answers([get(root), list, create(`${root}/new`), exists(root), list, list]);
+  expect(heard.map(({ code }) => code)).toEqual([0, 0, 0, 0, 0, 0]);
+  const [before, after, again] = [1, 4, 5].map((i) => {
+    const { body } = heard[i]!;
+    const found = Array.from({ length: body.int() }, () => body.text());
+    expect([body.isSpoiled, body.remaining]).toEqual([false, 0]);
+    return found;
+  });
+  expect(before).toEqual(names);
+  expect(after).toEqual([...names, 'new']);
+  expect(again).toEqual(after);
+}, 60_000);
+
+it('the nodes that clients look for are there', async () => {
+  const [top, config] = await answers([children('/zookeeper'), get('/zookeeper/config')]);
+  const names = Array.from({ length: top!.body.int() }, () => top!.body.text());
+  expect(names).toEqual(['config', 'quota']);
+  expect([config!.code, config!.body.bytes().length]).toEqual([code.OK, 0]);
+  expect(await codes([set('/zookeeper/config', 'x')])).toEqual([code.NO_AUTH]);
+});
+
+it('what a session owns, how much is below a node, and who asks', async () => {
+  await codes([create(`${root}/a`), create(`${root}/a/e`, '', EPHEMERAL), create(`${root}/b`)]);
+  const [own, count, self] = await answers([
+    path(op.GET_EPHEMERALS, `${root}/`),
+    path(op.GET_ALL_CHILDREN_NUMBER, root),
+    [op.WHO_AM_I],
+  ]);
+  expect([own!.body.int(), own!.body.text()]).toEqual([1, `${root}/a/e`]);
+  expect(count!.body.int()).toBe(3);
+  expect([self!.body.int(), self!.body.text(), self!.body.text()]).toEqual([1, 'ip', '127.0.0.1']);
+});

@@ -1,0 +1,125 @@
+/** Sessions of ZooKeeper's clients: begun, gone on with at another member, over. */
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { NO_NODE, OK } from '../../../src/doors/zookeeper/jute/codes.js';
+import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { CLOSE, create, exists, PING, setWatches, Talk } from '../../support/doors/zookeeper/talk.js';
+
+const EPHEMERAL = 1;
+const ENDED = { timeoutMs: 0, session: 0, password: new Uint8Array(16) };
+
+let cluster: TestCluster;
+let first: string;
+let second: string;
+beforeAll(async () => {
+  cluster = await startTestCluster({ zookeeper: true });
+  [first, second] = cluster.members.map(({ zookeeper }) => zookeeper) as [string, string];
+});
+afterAll(() => cluster.close());
+
+async function reaches(address: string, path: string): Promise<number> {
+  const other = await Talk.begin(address);
+  await other.do(9, (writer) => writer.text(path));
+  const { code } = await other.do(...exists(path));
+  other.close();
+  return code;
+}
+
+it('a session has an id, a password, and a timeout within the bounds', async () => {
+  const talk = await Talk.begin(first, { timeoutMs: 3_333 });
+  expect(talk.welcome.session).toBeGreaterThan(0);
+  expect(talk.welcome.password).toHaveLength(16);
+  expect(talk.welcome.timeoutMs).toBe(3_333);
+  const [hasty, patient] = await Promise.all(
+    [1, 2 ** 31 - 1].map((timeoutMs) => Talk.begin(first, { timeoutMs })),
+  );
+  expect([hasty!.welcome.timeoutMs, patient!.welcome.timeoutMs]).toEqual([2_000, 40_000]);
+  for (const each of [talk, hasty!, patient!]) each.close();
+});
+
+it('who does not know of read-only members is not told of them', async () => {
+  const old = await Talk.begin(first);
+  const current = await Talk.begin(first, { isReadOnly: false });
+  expect([old.welcome.isReadOnly, current.welcome.isReadOnly]).toEqual([undefined, false]);
+  old.close();
+  current.close();
+});
+
+it('a session goes on at another member, and the connection that it had is closed', async () => {
+  const before = await Talk.begin(first);
+  const { code, zxid } = await before.do(...create('/moves', '', EPHEMERAL));
+  expect(code).toBe(OK);
+  const after = await Talk.begin(second, { ...before.welcome, lastZxid: zxid });
+  expect(after.welcome).toEqual(before.welcome);
+  await before.ended();
+  expect(await reaches(first, '/moves')).toBe(OK);
+  expect((await after.do(...create('/moves/child'))).code).toBe(-108);
+  after.close();
+});
+
+it('a session that is closed takes its nodes with it, and is over at every member', async () => {
+  const talk = await Talk.begin(first);
+  await talk.do(...create('/goes', '', EPHEMERAL));
+  expect((await talk.do(...CLOSE)).code).toBe(OK);
+  await talk.ended();
+  expect(await reaches(second, '/goes')).toBe(NO_NODE);
+  const again = await Talk.begin(second, talk.welcome);
+  expect(again.welcome).toMatchObject(ENDED);
+  await again.ended();
+});
+
+it('a wrong password and a session that never was are answered as an ended one', async () => {
+  const talk = await Talk.begin(first);
+  const password = Buffer.from('not the password');
+  for (const session of [talk.welcome.session, 4_711_000_000, Number.MAX_SAFE_INTEGER]) {
+    const other = await Talk.begin(first, { session, password });
+    expect(other.welcome).toMatchObject(ENDED);
+    await other.ended();
+  }
+  expect((await talk.do(...exists('/'))).code).toBe(OK);
+  talk.close();
+});
+
+it('who has seen more than this cluster ever did comes from another one, and gets a new session', async () => {
+  const talk = await Talk.begin(second, { lastZxid: 10 ** 12 });
+  expect(talk.welcome.session).toBeGreaterThan(0);
+  await talk.do(...create('/foreign', 'here'));
+  const watched = { data: ['/foreign'], exist: ['/foreign', '/none'], child: ['/'] };
+  const other = await Talk.begin(first, { lastZxid: 10 ** 12 });
+  other.ask(setWatches(10 ** 12, watched));
+  const told = [await other.event(), await other.event(), await other.event()];
+  expect(told).toEqual(['dataChanged /foreign', 'created /foreign', 'childrenChanged /']);
+  expect((await other.hear()).code).toBe(OK);
+  talk.close();
+  other.close();
+});
+
+it('a session whose client has seen what never was here is over, and its nodes are gone', async () => {
+  const talk = await Talk.begin(first);
+  await talk.do(...create('/misled', '', EPHEMERAL));
+  const again = await Talk.begin(second, { ...talk.welcome, lastZxid: 10 ** 12 });
+  expect(again.welcome).toMatchObject(ENDED);
+  await again.ended();
+  expect(await reaches(first, '/misled')).toBe(NO_NODE);
+});
+
+it('a client that pings stays; one that falls silent is sent away when its session has ended', async () => {
+  const [lively, silent] = await Promise.all(
+    ['/lively', '/silent'].map(async (path) => {
+      const talk = await Talk.begin(second, { timeoutMs: 2_000 });
+      await talk.do(...create(path, '', EPHEMERAL));
+      return talk;
+    }),
+  );
+  let pongs = 0;
+  while (!silent!.isOver) {
+    const { xid } = await lively!.do(...PING);
+    expect(xid).toBe(-2);
+    pongs++;
+  }
+  expect(pongs).toBeGreaterThan(3);
+  expect(await reaches(first, '/silent')).toBe(NO_NODE);
+  expect(await reaches(first, '/lively')).toBe(OK);
+  const late = await Talk.begin(first, silent!.welcome);
+  expect(late.welcome).toMatchObject(ENDED);
+  lively!.close();
+});

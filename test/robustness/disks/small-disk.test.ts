@@ -1,0 +1,25 @@
+/** Goal: what the tests with failing disks stand on. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { needs } from '../../support/needs.js';
+import { ext4Missing, SmallDisk } from '../../support/small-disk.js';
+
+test('a disk works again after a power cut, also while a process elsewhere has a copy of its mounts', async (context) => {
+  needs(context, ext4Missing);
+  const disk = SmallDisk.mount('ext4', 16 * 1024 * 1024);
+  const file = join(disk.path, 'kept');
+  writeFileSync(file, 'synced', { flush: true });
+  const other = spawn('unshare', ['-m', 'sh', '-c', 'echo; exec sleep 60'], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  onTestFinished(() => void other.kill('SIGKILL'));
+  await once(other.stdout, 'data');
+  disk.cutPower();
+  expect(() => readFileSync(file)).toThrow('EIO');
+  disk.powerOn();
+  expect(readFileSync(file, 'utf8')).toBe('synced');
+  rmSync(file);
+});

@@ -1,0 +1,55 @@
+/**
+ * Goal: the syncs of the leader's disk do not end. It gives up the lead by itself, the others serve on while it
+ * hangs, and it is one of them again when its disk is well. Method: a real member under strace, which holds
+ * back everything that it writes.
+ */
+import { expect, onTestFinished, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import { TestCluster } from '../../support/cluster.js';
+import { figure, seconds, until } from '../../support/drill.js';
+import { needs } from '../../support/needs.js';
+import { logEvents } from '../../support/process-output.js';
+import { DISK_CALLS, straceMissing, tamper } from '../../support/strace.js';
+import { WriteLoad } from '../../support/write-load.js';
+
+const NONE = { lost: [], twice: [], unwanted: [] };
+const STALL_MS = 6_000;
+
+test('C2: a leader whose syncs do not end gives up the lead', async (context) => {
+  needs(context, straceMissing);
+  const cluster = await TestCluster.start();
+  const client = connect(cluster.endpoints);
+  onTestFinished(() => client.close());
+  const load = await WriteLoad.start(client);
+  onTestFinished(() => load.stop());
+  await until(() => load.count > 200, 'writes are acknowledged');
+  const stalled = await cluster.untilLeader();
+  const startMs = performance.now();
+  const inject = `delay_enter=${STALL_MS * 1000}`;
+  const end = await tamper(cluster.member(stalled).pid!, { calls: DISK_CALLS, inject });
+
+  const isOther = async () => (await cluster.untilLeader()) !== stalled;
+  await until(isOther, 'another leads', STALL_MS);
+  const count = load.count;
+  await until(() => load.count > count + 50, 'writes are acknowledged again', STALL_MS);
+  const servedMs = performance.now() - startMs;
+  const { log } = cluster.member(stalled);
+  expect(logEvents(log)).toContain('disk.stalled');
+  const disks = async () => (await client.members()).map(({ disk }) => disk);
+  await until(async () => (await disks()).includes('stalled'), 'everybody knows');
+  figure('a leader whose syncs do not end: to fifty writes under another', seconds(servedMs));
+  figure('… longest gap', seconds(load.longestGapMs(startMs, performance.now())));
+
+  await end();
+  await until(async () => (await disks()).every((disk) => disk === 'ok'), 'it is well', 30_000);
+  await cluster.untilReady(stalled);
+  await load.stop();
+  expect(load.failures).toEqual([]);
+  expect(await load.compare(connectTo(cluster.member(stalled).clientAddress))).toEqual(NONE);
+}, 90_000);
+
+function connectTo(endpoint: string): ReturnType<typeof connect> {
+  const client = connect(endpoint, { learnMembers: false });
+  onTestFinished(() => client.close());
+  return client;
+}

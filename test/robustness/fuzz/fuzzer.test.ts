@@ -1,0 +1,23 @@
+/** Goal: the fuzzer finds what is there to be found. Method: a target that only coverage leads through. */
+import { expect, it } from 'vitest';
+import { createRandom } from '../../support/storage/wal-support.js';
+import { Coverage } from '../../fuzz/coverage.js';
+import { fuzz } from '../../fuzz/engine.js';
+import { LOCKED } from '../../fuzz/locked.js';
+
+const INPUTS = 400_000;
+
+it('finds what coverage leads to, and makes it small', async () => {
+  const coverage = new Coverage((url) => url.includes('locked'));
+  const options = { random: createRandom(3), inputs: INPUTS };
+  const { finding, kept } = await fuzz(LOCKED, { ...options, coverage });
+  coverage.close();
+  expect(finding?.error).toContain('opened');
+  expect([...finding!.input]).toEqual([0x72, 0x6f, 0x6c, 0x21]);
+  expect(kept).toBeGreaterThan(0);
+});
+
+it('does not without: the target is no easy one', async () => {
+  const { finding } = await fuzz(LOCKED, { random: createRandom(3), inputs: INPUTS });
+  expect(finding).toBeUndefined();
+});

@@ -1,0 +1,157 @@
+/**
+ * Goal: a cluster that loses a disk is whole again by one command, and a member that was removed changes nothing.
+ * Method: real processes under writes; one disk emptied and joined again, two at once, and an old disk brought back.
+ */
+import { cpSync, rmSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, onTestFinished, test } from 'vitest';
+import { type Client, connect } from '../../../src/client/index.js';
+import { TestCluster } from '../../support/cluster.js';
+import { until } from '../../support/drill.js';
+import { freePorts } from '../../support/ports.js';
+import { exitMessage, stable } from '../../support/process-output.js';
+import { Processes } from '../../support/processes.js';
+import { WriteLoad } from '../../support/write-load.js';
+
+const NONE = { lost: [], twice: [], unwanted: [] };
+
+async function startCluster(): Promise<{ cluster: TestCluster; client: Client }> {
+  const cluster = await TestCluster.start({ logLevel: 'info' });
+  const client = connect(cluster.endpoints);
+  onTestFinished(() => client.close());
+  return { cluster, client };
+}
+
+function commands(cluster: TestCluster): Processes {
+  const processes = new Processes();
+  processes.endpoints = cluster.endpoints;
+  onTestFinished(() => processes.stopAll());
+  return processes;
+}
+
+/** Each member shows what it has heard of, and the one that is asked may be the last to hear. */
+function untilVoters(client: Client, count: number): Promise<string[]> {
+  const look = async () => {
+    const found = await voters(client);
+    return found.length === count && found;
+  };
+  return until(look, `${count} voters`);
+}
+
+async function voters(client: Client): Promise<string[]> {
+  const members = await client.members();
+  return members.filter(({ voter }) => voter).map(({ name, id }) => `${name} ${id}`);
+}
+
+test('an emptied disk is replaced by one command: three voters again, nothing lost, no session ended', async () => {
+  const { cluster, client } = await startCluster();
+  const session = await client.session({ timeoutMs: 3_000 });
+  await session.create('/alive', '', { kind: 'ephemeral' });
+  const load = await WriteLoad.start(client);
+  onTestFinished(() => load.stop());
+  await until(() => load.count > 20, 'writes are acknowledged');
+  const before = await voters(client);
+  await cluster.kill('r2');
+  const old = `${cluster.folder}/old`;
+  cpSync(cluster.member('r2').dataDir, old, { recursive: true });
+  cluster.startEmptied('r2');
+  await cluster.untilReady('r2', 30_000);
+
+  // It does not look for the dead one at its own address.
+  expect(cluster.member('r2').log).not.toContain('met its own id');
+
+  const after = await untilVoters(client, 3);
+  expect(after.map((one) => one.split(' ')[0]).sort()).toEqual(['r1', 'r2', 'r3']);
+  expect(after.filter((one) => !before.includes(one))).toHaveLength(1);
+  await load.stop();
+  expect(await load.compare()).toEqual(NONE);
+  expect(await client.get('/alive')).toBeDefined();
+
+  // It counts: with it and one founder the cluster decides.
+  const gone = (await cluster.untilLeader()) === 'r3' ? 'r3' : 'r1';
+  await cluster.kill(gone);
+  await client.put('/decided', 'by two');
+  cluster.start(gone);
+  await cluster.untilReady(gone);
+
+  // The old disk comes back, as a supervisor would start it: it is told, and nothing changes.
+  await cluster.kill('r2');
+  const { dataDir } = cluster.member('r2');
+  const present = `${cluster.folder}/present`;
+  cpSync(dataDir, present, { recursive: true });
+  rmSync(dataDir, { recursive: true });
+  cpSync(old, dataDir, { recursive: true });
+  cluster.start('r2');
+  expect((await cluster.exited('r2')).code).toBe(4);
+  expect(stable(exitMessage(cluster.member('r2').log))).toMatchInlineSnapshot(`
+    "error: REMOVED: r2 was removed from the cluster, or another member took its place
+      remedy: if it is to come back: empty <tmp>/r2, start it with --join, and add its name with \`rollcall members add\` where an operator removed it"
+  `);
+  expect((await voters(client)).sort()).toEqual([...after].sort());
+  rmSync(dataDir, { recursive: true });
+  cpSync(present, dataDir, { recursive: true });
+  cluster.start('r2');
+  await cluster.untilReady('r2');
+
+  // No list of founders says where the newcomer is: a copy of its folder, started beside it, asks there all the same.
+  rmSync(present, { recursive: true });
+  cpSync(dataDir, present, { recursive: true, filter: (at) => !/lock/i.test(at) });
+  const [own, peer, http] = await freePorts(3);
+  const ports = ['--client-port', `${own}`, '--peer-port', `${peer}`, '--http-port', `${http}`];
+  const via = `127.0.0.1:${cluster.member('r1').peerPort}`;
+  const serve = ['serve', '--name', 'r2', '--data', present, '--join', via, ...ports];
+  const twin = await commands(cluster).run(...serve);
+  expect(twin).toMatchObject({ code: 4 });
+  expect(stable(exitMessage(twin.err))).toMatchInlineSnapshot(`
+    "error: WRONG_MEMBER: another process is r2 already, and answers at 127.0.0.1:<port>
+      remedy: if <tmp>/present is not its directory, name that with --data"
+  `);
+}, 120_000);
+
+test('two of three disks emptied at once: both wait, and say what would help', async () => {
+  const { cluster } = await startCluster();
+  await Promise.all(['r2', 'r3'].map((name) => cluster.kill(name)));
+  for (const name of ['r2', 'r3']) cluster.startEmptied(name);
+  const helps = 'rollcall recover --help';
+  for (const name of ['r2', 'r3'])
+    await until(() => cluster.member(name).log.includes(helps), `${name} names the way out`);
+  for (const name of ['r2', 'r3'])
+    expect(cluster.member(name).log).toMatch(/r2, r3.*rollcall recover/);
+  expect(cluster.member('r2').pid).toBeDefined();
+}, 60_000);
+
+test('a member that an operator removed stays out until it is added again', async () => {
+  const { cluster, client } = await startCluster();
+  const processes = commands(cluster);
+  const dry = await processes.run('members', 'remove', 'r3', '--dry-run');
+  expect(stable(dry.out)).toMatchInlineSnapshot(
+    `"nothing is changed yet; done, it would say: r3 is removed, and its name barred until it is added again: 2 voters, of which 2 must agree; one more loss stops writes"`,
+  );
+  expect(await voters(client)).toHaveLength(3);
+
+  // Asked of r3 itself, which has to hear the answer before it goes.
+  const asked = ['--endpoints', cluster.member('r3').clientAddress];
+  const removed = await processes.run(...asked, 'members', 'remove', 'r3');
+  expect(removed).toMatchObject({ code: 0, err: '' });
+  expect((await cluster.exited('r3')).code).toBe(4);
+  expect(cluster.member('r3').log).not.toContain('    at ');
+  cluster.start('r3');
+  expect((await cluster.exited('r3')).code).toBe(4);
+  await untilVoters(client, 2);
+
+  cluster.startEmptied('r3');
+  const barred = 'rollcall members add r3';
+  await until(() => cluster.member('r3').log.includes(barred), 'r3 waits, and names the command');
+  await sleep(300);
+  expect(await voters(client)).toHaveLength(2);
+  expect(await processes.run('members', 'add', 'r3')).toMatchObject({ code: 0 });
+  await cluster.untilReady('r3');
+  await untilVoters(client, 3);
+
+  const lead = await processes.run('members', 'lead', 'r3', '--timeout', '9s');
+  expect(lead).toMatchObject({ code: 0 });
+  expect(await cluster.untilLeader()).toBe('r3');
+  expect(await processes.run('members', 'remove', 'r3')).toMatchObject({ code: 0 });
+  expect((await cluster.exited('r3')).code).toBe(4);
+  await client.put('/after', 'the leader has left');
+}, 120_000);

@@ -1,0 +1,162 @@
+/**
+ * Goal: whoever lives through restores is never given a number again, be it a revision, a zxid or a fencing token, and
+ * callers go on calling. Method: the cluster goes on after its backup, is killed, and comes back from the same backup
+ * twice, under clients of the SDK, of ZooKeeper and of gRPC that stay.
+ */
+import { rmSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { expect, onTestFinished, test } from 'vitest';
+import { type Client, connect } from '../../../src/client/index.js';
+import { services } from '../../../src/rpc/definitions.js';
+import { startServer } from '../../support/integrations/http/support.js';
+import { TestCluster } from '../../support/cluster.js';
+import { figure, until } from '../../support/drill.js';
+import { Program } from '../../support/languages.js';
+import { Processes } from '../../support/processes.js';
+import { connectRaw } from '../../support/raw-stream.js';
+
+const ZOOKEEPER = fileURLToPath(
+  new URL('../../support/programs/zookeeper/writes.mjs', import.meta.url),
+);
+const PACE_MS = 10;
+/** Of each kind, between two blows. */
+const NUMBERS_MIN = 5;
+
+/** Repeats it until the test has ended. What fails while there is no cluster is asked again. */
+function keep(act: () => Promise<number>): number[] {
+  const numbers: number[] = [];
+  let isOver = false;
+  onTestFinished(() => {
+    isOver = true;
+  });
+  void (async () => {
+    while (!isOver) {
+      await act().then(
+        (number) => numbers.push(number),
+        () => undefined,
+      );
+      await sleep(PACE_MS);
+    }
+  })();
+  return numbers;
+}
+
+function client(endpoints: readonly string[]): Client {
+  const made = connect(endpoints);
+  onTestFinished(() => made.close());
+  return made;
+}
+
+async function register(endpoints: readonly string[], name: string) {
+  const server = await startServer(name);
+  onTestFinished(() => server[Symbol.asyncDispose]());
+  const place = { address: '127.0.0.1', port: server.port };
+  const registration = await client(endpoints).register('web', place, { id: name });
+  return { server, registration };
+}
+
+/** Every call counts, none is repeated. */
+async function callAll(endpoints: readonly string[]) {
+  const view = await client(endpoints).discover('web').ready({ min: 2 });
+  const failures: string[] = [];
+  const calls = keep(async () => {
+    try {
+      const answer = await view.run(async ({ url }) => (await fetch(url)).text());
+      return answer.length;
+    } catch (error) {
+      failures.push(String(error));
+      throw error;
+    }
+  });
+  return { view, calls, failures };
+}
+
+function setOverGrpc(address: string): () => Promise<number> {
+  const { path, requestSerialize, responseDeserialize } = services.Tree.Set;
+  const bytes = requestSerialize({ path: '/grpc', data: new Uint8Array(1) });
+  const channel = connectRaw(address);
+  const options = () => ({ deadline: Date.now() + 1_000 });
+  return () =>
+    new Promise((resolve, reject) => {
+      const same = (encoded: Buffer) => encoded;
+      channel.makeUnaryRequest(
+        path,
+        same,
+        responseDeserialize,
+        bytes,
+        options(),
+        (error, answer) => (error ? reject(error) : resolve(Number(answer!.revision))),
+      );
+    });
+}
+
+test('H14: clients of every kind live through two restores of one backup: no number comes again, no call fails', async () => {
+  const cluster = await TestCluster.start({ zookeeper: true });
+  const { endpoints, folder } = cluster;
+  const processes = new Processes();
+  onTestFinished(() => processes.stopAll());
+  processes.endpoints = endpoints;
+  const { registration: stays } = await register(endpoints, 'stays');
+  const { server: goes, registration } = await register(endpoints, 'goes');
+  const { failures, calls, view } = await callAll(endpoints);
+  const sdk = client(endpoints);
+  await sdk.create('/grpc', '');
+  const connectString = cluster.members.map((each) => `127.0.0.1:${each.zookeeperPort}`).join();
+  const zookeeper = new Program([process.execPath, ZOOKEEPER, connectString, '/zk'], folder);
+  onTestFinished(() => zookeeper.kill());
+  const given = {
+    revision: keep(async () => (await sdk.create('/n-', '', { sequential: true })).revision),
+    fencingToken: keep(() => sdk.lock('/lock').run(async (held) => held.fencingToken)),
+    grpc: keep(setOverGrpc(cluster.member('r1').clientAddress)),
+  };
+  const numbers = () => {
+    const zxid = zookeeper.lines.filter((line) => line !== 'expired').map(Number);
+    return { ...given, zxid };
+  };
+  const untilMore = async (what: string): Promise<void> => {
+    const called = calls.length;
+    const before = Object.entries(numbers()).map(([name, { length }]) => [name, length] as const);
+    const hasMore = ([name, length]: (typeof before)[number]) =>
+      numbers()[name as keyof typeof given].length >= length + NUMBERS_MIN;
+    await until(() => before.every(hasMore), `everybody is given numbers ${what}`, 60_000);
+    await until(() => calls.length >= called + NUMBERS_MIN, `callers call ${what}`);
+  };
+
+  await untilMore('at first');
+  const file = `${folder}/roll.backup`;
+  expect(await processes.run('backup', 'save', file)).toMatchObject({ code: 0 });
+  // The backup knows one that has gone since, and not one that has come.
+  await registration.close();
+  await register(endpoints, 'comes');
+  await until(() => view.instances.length === 2, 'callers know');
+  await goes[Symbol.asyncDispose]();
+  await untilMore('that the backup does not know');
+
+  const incarnations = [stays.instance!.incarnation];
+  const { dataDir } = cluster.member('r1');
+  for (const more of [[], ['--replace', 'rollcall']]) {
+    await cluster.killAll();
+    rmSync(dataDir, { recursive: true });
+    const restored = await processes.run(
+      ...['backup', 'restore', file, '--to', dataDir, '--name', 'r1', ...more],
+    );
+    expect(restored).toMatchObject({ code: 0 });
+    cluster.start('r1');
+    await cluster.untilReady('r1');
+    await untilMore('by the restored cluster');
+    await until(() => stays.state === 'REGISTERED', 'a server is back');
+    incarnations.push(stays.instance!.incarnation);
+    expect(view.instances.map(({ id }) => id).sort()).toEqual(['comes', 'stays']);
+  }
+
+  for (const [name, all] of Object.entries({ ...numbers(), incarnations }))
+    for (const [i, number] of all.entries())
+      if (i > 0) expect(number, `${name} ${i}`).toBeGreaterThan(all[i - 1]!);
+  const { zxid, ...others } = numbers();
+  const writes = [...zxid, ...others.revision, ...others.grpc];
+  expect(new Set(writes).size).toBe(writes.length);
+  expect(zookeeper.lines).toContain('expired');
+  expect(failures).toEqual([]);
+  figure('calls under two restores, and those that failed', `${calls.length}, ${failures.length}`);
+}, 180_000);

@@ -1,0 +1,155 @@
+/**
+ * Goal: whatever happened to a file of a LevelDB directory, opening and reading it tells damage or gives
+ * what was written. LevelDB itself ends the process where a table is not what it wrote, so damage is made
+ * and met in a process of its own. The state may end earlier only where LevelDB's log does: ours has that.
+ */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { Level } from 'level';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, test } from 'vitest';
+import { crc32c, LOG_BLOCK_BYTES, Manifest } from '../../../src/storage/level/verify.js';
+import { createLevelDatabases } from '../../../src/storage/level-state-database.js';
+import { collect } from '../../support/contract/state-database.js';
+import { redact } from '../../support/redact.js';
+import { FIRST, LAST, MIDDLE, piece, tablesAdded, WHOLE } from '../../support/storage/level-support.js';
+
+const SEEDS = 120;
+const MEGABYTES_MAX = 400;
+
+test('a state with a damaged file is told from a whole one, whichever file and place', async () => {
+  const script = new URL('../../support/programs/damaged-state.mjs', import.meta.url).pathname;
+  const folder = await mkdtemp(join(tmpdir(), 'rollcall-damaged-'));
+  const child = spawn(process.execPath, [script, folder, '1', String(SEEDS + 1)]);
+  onTestFinished(async () => {
+    child.kill('SIGKILL');
+    await rm(folder, { recursive: true, force: true });
+  });
+  const [output, errors] = await Promise.all([
+    text(child.stdout),
+    text(child.stderr),
+    once(child, 'close'),
+  ]);
+  const [files, ...lines] = output.trimEnd().split('\n');
+  expect(errors).toBe('');
+  expect(files!.match(/\.ldb/g)).toHaveLength(3);
+  const memory = Number(/^megabytes (\d+)$/.exec(lines.pop()!)?.[1]);
+  const bad: string[] = [];
+  const seen = new Set<string>();
+  for (let i = 0; i < lines.length; i += 2) {
+    const [what, outcome] = [lines[i]!, lines[i + 1]!];
+    seen.add(outcome);
+    const isLog = /\d+\.log: /.test(what);
+    if (!['damage', 'mismatch', 'whole', ...(isLog ? ['older'] : [])].includes(outcome))
+      bad.push(`${what}: ${outcome}`);
+  }
+  expect(bad).toEqual([]);
+  expect(lines).toHaveLength(2 * SEEDS);
+  expect([...seen]).toEqual(expect.arrayContaining(['damage', 'whole', 'older']));
+  expect(memory).toBeLessThan(MEGABYTES_MAX);
+}, 60_000);
+
+describe('tables of a state', () => {
+  let directory: string;
+  const at = (name: string) => join(directory, 'state-1', name);
+  beforeEach(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'rollcall-tables-'));
+  });
+  afterEach(() => rm(directory, { recursive: true }));
+
+  const keyOf = (i: number) => Buffer.from(`/a/rather/long/path/of/a/node/number-${i}`);
+
+  async function store(rows: number, options: { readonly compression: boolean }): Promise<string> {
+    const coding = { keyEncoding: 'view', valueEncoding: 'view' } as const;
+    const level = new Level<Uint8Array, Uint8Array>(at(''), { ...coding, ...options });
+    const value = Buffer.alloc(200, 'value');
+    await level.batch(
+      Array.from({ length: rows }, (_, i) => ({ type: 'put', key: keyOf(i), value })),
+    );
+    await level.close();
+    // The next start makes a table of LevelDB's log.
+    await level.open(options);
+    await level.close();
+    return (await readdir(at(''))).find((name) => name.endsWith('.ldb'))!;
+  }
+
+  async function count(): Promise<number> {
+    const state = await createLevelDatabases(directory).open('state-1', 'existing');
+    const rows = await collect(state.rows());
+    await state.close();
+    return rows.length;
+  }
+
+  async function flip(name: string, place: (bytes: Buffer) => number): Promise<void> {
+    const bytes = await readFile(at(name));
+    bytes[place(bytes)]! ^= 1;
+    await writeFile(at(name), bytes);
+  }
+
+  it('are named with the place of the damage', async () => {
+    const table = await store(100, { compression: false });
+    expect(await count()).toBe(100);
+    await flip(table, () => 5_000);
+    const failure = await count().then(() => '', String);
+    expect(redact(failure, { table, offset: /\d+/g })).toMatchInlineSnapshot(
+      `"StateDamage: <table>: the block at <offset> does not match its checksum"`,
+    );
+  });
+
+  it('may be compressed, by an earlier version, and are verified as far as that lets us', async () => {
+    const table = await store(1_000, { compression: true });
+    expect(await count()).toBe(1_000);
+    const footer = (await readFile(at(table))).subarray(-48 - 5);
+    expect(footer[0]).toBe(1); // The type of the index: compressed.
+    await flip(table, (bytes) => bytes.length - 60);
+    await expect(count()).rejects.toMatchObject({ name: 'StateDamage' });
+  });
+
+  it('count only when the manifest has them: a crash leaves others half written', async () => {
+    const table = await store(100, { compression: false });
+    const bytes = await readFile(at(table));
+    await writeFile(at('000999.ldb'), bytes.subarray(0, 1_000));
+    expect(await count()).toBe(100);
+    await rm(at(table));
+    const failure = await count().then(() => '', String);
+    expect(redact(failure, { table })).toMatchInlineSnapshot(`"StateDamage: <table> is missing"`);
+  });
+});
+
+describe('a manifest', () => {
+  it('has records of any length, cut at the borders of blocks', () => {
+    const record = tablesAdded(128, 128 + 9_000);
+    const room = LOG_BLOCK_BYTES - 7;
+    const manifest = new Manifest();
+    manifest.add(piece(FIRST, record.subarray(0, room)));
+    manifest.add(piece(MIDDLE, record.subarray(room, 2 * room)));
+    manifest.add(piece(LAST, record.subarray(2 * room)));
+    expect(manifest.tables.size).toBe(9_000);
+  });
+
+  it('may end in the middle of a record, and nowhere else', () => {
+    const whole = piece(WHOLE, tablesAdded(128, 130));
+    const more = piece(WHOLE, tablesAdded(130, 131));
+    for (let length = 0; length < more.length; length++) {
+      const manifest = new Manifest();
+      manifest.add(Buffer.concat([whole, more.subarray(0, length)]));
+      expect(manifest.tables.size).toBe(2);
+    }
+    const lost = Buffer.concat([piece(LAST, tablesAdded(128, 129)), whole]);
+    expect(() => new Manifest().add(lost)).toThrowErrorMatchingInlineSnapshot(
+      `[DecodeError: a record is incomplete]`,
+    );
+    expect(() =>
+      new Manifest().add(Buffer.concat([piece(FIRST, tablesAdded(1, 2)), whole])),
+    ).toThrow();
+  });
+});
+
+test('CRC-32C is the published one, in one go or in parts', () => {
+  expect(crc32c(Buffer.from('123456789'))).toBe(0xe3069283);
+  expect(crc32c(new Uint8Array(32))).toBe(0x8a9136aa);
+  expect(crc32c(Buffer.from('6789'), crc32c(Buffer.from('12345')))).toBe(0xe3069283);
+});

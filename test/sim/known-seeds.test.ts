@@ -1,5 +1,0 @@
-/** Goal: what once broke a promise stays mended. Method: the seeds of `seeds.txt`, as in `sim.test.ts`. */
-import { testSeeds } from './range.js';
-import { knownSeeds } from './seeds.js';
-
-testSeeds(knownSeeds(), 'seeds that broke one once');

@@ -1,0 +1,73 @@
+/** A connection to members in memory, for the tests of what it does. */
+import { getEventListeners } from 'node:events';
+import { Connection, type ConnectionOptions } from '../../../src/client/core/connection.js';
+import { Endpoints } from '../../../src/client/core/endpoints.js';
+import { Dials, Links } from '../../../src/client/core/links.js';
+import { NO_LOG } from '../../../src/client/core/log.js';
+import { NO_ROOT, type Root } from '../../../src/client/core/operation.js';
+import { systemEntropy } from '../../../src/client/core/random.js';
+import { TreeCalls } from '../../../src/client/core/tree-calls.js';
+import type { ClientLogger } from '../../../src/client/index.js';
+import type { RollcallError } from '../../../src/types/errors.js';
+import { firstChoice, TestTime } from './test-time.js';
+import { TwinCluster } from './twin.js';
+
+export const A = 'a:1';
+export const B = 'b:1';
+
+interface Setup extends Partial<Pick<ConnectionOptions, 'session' | 'failFast' | 'timeoutMs'>> {
+  readonly endpoints?: readonly string[];
+  readonly root?: Root;
+  readonly dials?: Dials;
+  readonly log?: ClientLogger;
+  readonly learnMembers?: boolean;
+}
+
+export function setUp({
+  endpoints = [A, B],
+  root = NO_ROOT,
+  dials = new Dials(),
+  log = NO_LOG,
+  learnMembers = false,
+  ...options
+}: Setup = {}) {
+  const cluster = new TwinCluster(endpoints);
+  const time = new TestTime();
+  const random = firstChoice;
+  const links = new Links({
+    endpoints: new Endpoints(endpoints, random),
+    open: cluster.open,
+    time,
+    random,
+    learnMembers,
+    log,
+    dials,
+  });
+  const session = { timeoutMs: 10_000, graceMs: 0, isLazy: true };
+  const connection = new Connection({
+    ...{ links, time, random, entropy: systemEntropy },
+    ...{ session, timeoutMs: 5_000, failFast: false, label: 'test', log: NO_LOG },
+    ...options,
+  });
+  return {
+    cluster,
+    time,
+    links,
+    connection,
+    tree: new TreeCalls(connection, { root, time, timeoutMs: 5_000 }),
+  };
+}
+
+export function failure(call: Promise<unknown>): Promise<RollcallError> {
+  return call.then(
+    () => {
+      throw new Error('it was expected to fail');
+    },
+    (error) => error,
+  );
+}
+
+/** How many wait for it to abort. */
+export function countListeners(signal: AbortSignal): () => number {
+  return () => getEventListeners(signal, 'abort').length;
+}

@@ -1,0 +1,26 @@
+/** What is known of a node, before anything is. */
+import type * as wire from '../../../src/gen/index.js';
+
+export const NO_STAT: wire.Stat = {
+  createRevision: 0,
+  modifyRevision: 0,
+  childrenRevision: 0,
+  createTime: 0,
+  modifyTime: 0,
+  version: 0,
+  createCount: 0,
+  aclVersion: 0,
+  owner: 0,
+  dataLength: 0,
+  childCount: 0,
+  kind: 0,
+  ttlMs: 0,
+  ordinal: 0,
+  sequence: 0,
+  incarnation: 0,
+};
+
+export function problem(code: string, retryAfterMs = 0): wire.ErrorDetail {
+  const retryable = code === 'OVERLOADED';
+  return { code, retryable, outcome: 0, message: 'as told', retryAfterMs, position: 0, reason: '' };
+}

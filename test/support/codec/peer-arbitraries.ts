@@ -1,0 +1,129 @@
+/** Arbitrary messages between members, and their bytes. */
+import fc from 'fast-check';
+import { ByteWriter } from '../../../src/codec/cursor.js';
+import { encodePeerMessage } from '../../../src/codec/peer.js';
+import { ERROR_CODES } from '../../../src/types/errors.js';
+import { asIndex, asMemberId, asRevision, asSessionId, asTerm } from '../../../src/types/ids.js';
+import { MEMBER_ACTIONS, type MembershipRequest } from '../../../src/types/membership.js';
+import { PEER_PROOFS, type PeerMessage, type SessionEpoch } from '../../../src/types/peer.js';
+import { anyMessage } from './arbitraries.js';
+
+export const anyText = () => fc.string({ unit: 'grapheme', maxLength: 40 });
+export const anyNumber = () => fc.oneof(fc.nat(300), fc.maxSafeNat());
+
+export function anySessionEpoch(): fc.Arbitrary<SessionEpoch> {
+  return fc.record({ session: anyNumber().map(asSessionId), epoch: fc.nat() });
+}
+
+export function anyForward(): fc.Arbitrary<PeerMessage> {
+  const entries = fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 20 });
+  return fc.record({ boot: fc.nat(), first: fc.nat(), entries }).map(({ boot, first, entries }) => {
+    const offsets = new Uint32Array(entries.length + 1);
+    entries.forEach((entry, i) => {
+      offsets[i + 1] = offsets[i]! + entry.length;
+    });
+    const bytes = Uint8Array.from(entries.flatMap((entry) => [...entry]));
+    return { type: 'forward', boot, first, batch: { count: entries.length, offsets, bytes } };
+  });
+}
+
+function anyMembershipRequest(): fc.Arbitrary<MembershipRequest> {
+  const id = fc.stringMatching(/^[0-9a-f]{16}$/).map(asMemberId);
+  const by = fc.record({ who: anyText(), why: anyText() });
+  return fc.oneof(
+    fc.record({
+      action: fc.constant('upgrade' as const),
+      ...{ isAuto: fc.boolean(), isDryRun: fc.boolean(), by },
+    }),
+    fc.record({
+      action: fc.constant('voters' as const),
+      ...{ count: fc.nat(), isDryRun: fc.boolean(), by },
+    }),
+    fc.record({
+      action: fc.constantFrom(...MEMBER_ACTIONS),
+      ...{ name: anyText(), isDryRun: fc.boolean(), by },
+    }),
+    fc.record({
+      action: fc.constant('join' as const),
+      by,
+      member: fc.record({ id, name: anyText(), peerAddress: anyText() }),
+    }),
+    fc.record({
+      action: fc.constantFrom(...MEMBER_ACTIONS),
+      name: anyText(),
+      isDryRun: fc.boolean(),
+    }),
+  );
+}
+
+export function anyPeerMessage(): fc.Arbitrary<PeerMessage> {
+  return fc.oneof(
+    anyMessage().map((message): PeerMessage => ({ type: 'raft', message })),
+    anyForward(),
+    fc.record({
+      type: fc.constant('forwardReply' as const),
+      boot: anyNumber(),
+      next: anyNumber(),
+      accepting: fc.boolean(),
+    }),
+    fc.record({
+      type: fc.constant('sessionReport' as const),
+      number: anyNumber(),
+      touched: fc.array(anySessionEpoch()),
+      closed: fc.array(anySessionEpoch()),
+    }),
+    fc.record({
+      type: fc.constant('sessionReportReply' as const),
+      number: anyNumber(),
+      term: anyNumber().map(asTerm),
+      committed: anyNumber().map(asIndex),
+      refused: fc.array(anyNumber().map(asSessionId)),
+    }),
+    fc.record({
+      type: fc.constant('status' as const),
+      id: fc.stringMatching(/^[0-9a-f]{16}$/).map(asMemberId),
+      name: anyText(),
+      role: fc.constantFrom('leader', 'follower', 'candidate', 'learner'),
+      disk: fc.constantFrom('ok', 'stalled' as const),
+      hasClients: fc.boolean(),
+      term: anyNumber().map(asTerm),
+      commitIndex: anyNumber().map(asIndex),
+      appliedIndex: anyNumber().map(asIndex),
+      pid: fc.nat(),
+      version: anyText(),
+      knownVersion: fc.integer({ min: 1, max: 255 }),
+      peerAddress: anyText(),
+      clientAddress: anyText(),
+      httpAddress: anyText(),
+      peerProof: fc.constantFrom(...PEER_PROOFS),
+      slowReaders: fc.array(fc.record({ service: anyText(), needsMs: anyNumber() })),
+    }),
+    fc.record({
+      type: fc.constant('digest' as const),
+      format: fc.nat(),
+      revision: anyNumber().map(asRevision),
+      digest: fc.stringMatching(/^[0-9a-f]{16}$/),
+    }),
+    fc.record({
+      type: fc.constant('membership' as const),
+      number: anyNumber(),
+      request: anyMembershipRequest(),
+    }),
+    fc.record({
+      type: fc.constant('membershipAnswer' as const),
+      number: anyNumber(),
+      answer: fc.record({
+        code: fc.constantFrom(undefined, ...ERROR_CODES),
+        text: anyText(),
+        isSettled: fc.boolean(),
+        revision: anyNumber().map(asRevision),
+      }),
+    }),
+  );
+}
+
+export function encodePeerMessages(messages: readonly PeerMessage[]): Uint8Array {
+  const writer = new ByteWriter();
+  for (const message of messages) encodePeerMessage(message, writer);
+  return writer.finish();
+}

@@ -1,0 +1,150 @@
+/** Arbitrary rows of a checkpoint, and their bytes. */
+
+import fc from 'fast-check';
+import { ByteWriter } from '../../../src/codec/cursor.js';
+import { type Row, type StateRow, writeRowKey, writeRowValue } from '../../../src/codec/row.js';
+import { ACCESS_MODES, type Rule } from '../../../src/types/access.js';
+import { asMemberId, asRevision, asSessionId } from '../../../src/types/ids.js';
+import { AUDIT_ACTIONS } from '../../../src/types/record.js';
+import { anyAcl, anyData, anyName, anyOutcome, anyPath, anyStat } from './command-arbitraries.js';
+
+const count = fc.maxSafeNat();
+const anyAuthor = fc.record({ who: fc.string(), why: fc.string() });
+export const nodeRow = (path: string): fc.Arbitrary<StateRow> =>
+  fc.tuple(anyStat, anyAcl, anyData, fc.option(anyAuthor)).map(([stat, acl, data, author]) => {
+    return {
+      table: 'node',
+      path,
+      author: author ?? undefined,
+      acl,
+      data,
+      stat: { ...stat, dataLength: data.length, childCount: 0 },
+    };
+  });
+const anyMember = fc.stringMatching(/^[0-9a-f]{16}$/).map(asMemberId);
+const anyTexts = fc.array(fc.string(), { maxLength: 3 });
+export const anyRule: fc.Arbitrary<Rule> = fc.oneof(
+  fc.record({ kind: fc.constant('mode' as const), mode: fc.constantFrom(...ACCESS_MODES) }),
+  fc.record({ kind: fc.constant('role' as const), grants: anyTexts }),
+  fc.record({ kind: fc.constant('holder' as const), roles: anyTexts }),
+  fc.record({
+    kind: fc.constant('token' as const),
+    roles: anyTexts,
+    hash: fc.string(),
+    endsAt: fc.nat(),
+  }),
+  fc.record({
+    kind: fc.constant('issuer' as const),
+    issuer: fc.string(),
+    audience: fc.string(),
+    keys: fc.string(),
+  }),
+);
+
+/** A value that a node had. */
+const pastRow: fc.Arbitrary<StateRow> = fc
+  .record({
+    table: fc.constant('past' as const),
+    path: anyPath,
+    revision: count.map(asRevision),
+    ordinal: count,
+    time: count,
+    isDeleted: fc.boolean(),
+    by: anyAuthor,
+  })
+  .chain((facts) =>
+    nodeRow(facts.path).map((node) => ({ ...facts, node: new Uint8Array(encodedRow(node).value) })),
+  );
+
+export const anyRow: fc.Arbitrary<StateRow> = fc.oneof(
+  anyPath.chain(nodeRow),
+  pastRow,
+  fc.record({
+    table: fc.constant('session' as const),
+    id: count.map(asSessionId),
+    secretHash: fc.uint8Array({ minLength: 32, maxLength: 32 }),
+    epoch: count,
+    timeoutMs: count,
+    graceMs: count,
+    detached: fc.boolean(),
+    lastSeq: count,
+    lastRevision: count.map(asRevision),
+    label: fc.string({ maxLength: 40 }),
+    openedTime: count,
+    member: anyMember,
+    namespace: fc.constantFrom('', 'staging'),
+    holder: fc.constantFrom('', 'token:web'),
+    identities: fc.array(fc.string(), { maxLength: 3 }),
+    window: fc.array(
+      fc.record({
+        seq: count,
+        bodyHash: fc.nat(2 ** 32 - 1),
+        revision: count.map(asRevision),
+        outcome: anyOutcome,
+      }),
+      { maxLength: 4 },
+    ),
+  }),
+  fc.record({
+    table: fc.constant('origin' as const),
+    member: anyMember,
+    boot: count,
+    number: count,
+  }),
+  fc.record({ table: fc.constant('version' as const), version: count, isAuto: fc.boolean() }),
+  fc.record({
+    table: fc.constant('override' as const),
+    service: anyName,
+    id: anyName,
+    override: fc.record({
+      action: fc.constantFrom('drain', 'deregister' as const),
+      who: fc.string(),
+      reason: fc.string(),
+      until: count,
+      revision: count.map(asRevision),
+    }),
+  }),
+  fc.record({ table: fc.constant('rule' as const), name: fc.string(), rule: anyRule }),
+  fc.record({
+    table: fc.constant('quota' as const),
+    path: anyPath,
+    limits: fc.record({ nodes: count, bytes: count }),
+  }),
+  fc.record({
+    table: fc.constant('departure' as const),
+    service: anyName,
+    id: anyName,
+    revision: count.map(asRevision),
+    ordinal: count,
+    time: count,
+    reason: fc.constantFrom('closed', 'expired', 'replaced', 'restored' as const),
+    address: fc.string(),
+    port: fc.nat(65_535),
+    sequence: count,
+    createRevision: count.map(asRevision),
+    incarnation: count.map(asRevision),
+    session: count.map(asSessionId),
+    timeoutMs: count,
+    graceMs: count,
+    member: fc.oneof(fc.constant('' as const), anyMember),
+    who: fc.string(),
+    why: fc.string(),
+  }),
+  fc.record({
+    table: fc.constant('audit' as const),
+    revision: count.map(asRevision),
+    time: count,
+    action: fc.constantFrom(...AUDIT_ACTIONS),
+    subject: fc.string(),
+    who: fc.string(),
+    why: fc.string(),
+  }),
+);
+
+export function encodedRow(row: StateRow): Row {
+  const key = new ByteWriter();
+  const value = new ByteWriter();
+  writeRowKey(row, key);
+  writeRowValue(row, value);
+  return { key: key.finish().slice(), value: value.finish().slice() };
+}

@@ -1,0 +1,104 @@
+/** What every transport must do when a member fetches the state of another; run beside the rest of its contract. */
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { CheckpointChunk, CheckpointRequest } from '../../../src/transport/transport.js';
+import { asIndex, asTerm } from '../../../src/types/ids.js';
+import {
+  link,
+  type Member,
+  memberId,
+  startMember,
+  type TransportsUnderTest,
+  until,
+} from './transport.js';
+
+async function* rows(count: number): AsyncGenerator<CheckpointChunk> {
+  for (let i = 0; i < count; i++) {
+    const done = i === count - 1;
+    const chunk = { rows: Uint8Array.of(i, i), done };
+    yield i === 0 ? { meta: Uint8Array.of(7), ...chunk } : chunk;
+  }
+}
+
+async function collect(source: AsyncIterable<CheckpointChunk>): Promise<CheckpointChunk[]> {
+  const chunks: CheckpointChunk[] = [];
+  for await (const { meta, rows, done } of source) {
+    chunks.push(meta === undefined ? { rows, done } : { meta, rows, done });
+  }
+  return chunks;
+}
+
+const REQUEST: CheckpointRequest = { index: asIndex(9), term: asTerm(2), afterKey: undefined };
+
+export function describeTransfer(name: string, create: () => Promise<TransportsUnderTest>): void {
+  describe(`${name} transfers a checkpoint`, () => {
+    let made: TransportsUnderTest;
+    let a: Member;
+    let b: Member;
+    beforeEach(async () => {
+      made = await create();
+      a = await startMember(made, 'a');
+      b = await startMember(made, 'b');
+    });
+    afterEach(() => made.dispose());
+
+    it('hands over every chunk in order', async () => {
+      await link([a, b]);
+      b.recorder.chunks = () => rows(20);
+      const chunks = await collect(a.transport.fetchCheckpoint(b.id, REQUEST));
+      expect(chunks).toHaveLength(20);
+      expect(chunks[0]).toEqual({
+        meta: Uint8Array.of(7),
+        rows: Uint8Array.of(0, 0),
+        done: false,
+      });
+      expect(chunks.map((chunk) => chunk.rows[0])).toEqual(Array.from({ length: 20 }, (_, i) => i));
+      expect(chunks.at(-1)!.done).toBe(true);
+    });
+
+    it('asks for what the request says, with the key to go on from', async () => {
+      await link([a, b]);
+      b.recorder.chunks = () => rows(1);
+      const request = { ...REQUEST, afterKey: Uint8Array.of(1, 2, 3) };
+      await collect(a.transport.fetchCheckpoint(b.id, REQUEST));
+      await collect(a.transport.fetchCheckpoint(b.id, request));
+      expect(b.recorder.requests).toHaveLength(2);
+      expect(b.recorder.requests[0]).toEqual(REQUEST);
+      expect(b.recorder.requests[1]!.index).toBe(9);
+      expect(b.recorder.requests[1]!.afterKey).toEqual(request.afterKey);
+    });
+
+    it('breaks with UNAVAILABLE when the source fails, ends early, or is not there', async () => {
+      await link([a, b]);
+      const unavailable = { code: 'UNAVAILABLE' };
+      b.recorder.chunks = async function* () {
+        yield { rows: Uint8Array.of(1), done: false };
+        throw new Error('disk on fire');
+      };
+      const failing = collect(a.transport.fetchCheckpoint(b.id, REQUEST));
+      await expect(failing).rejects.toMatchObject(unavailable);
+      b.recorder.chunks = async function* () {
+        yield { rows: Uint8Array.of(1), done: false };
+      };
+      const short = collect(a.transport.fetchCheckpoint(b.id, REQUEST));
+      await expect(short).rejects.toMatchObject(unavailable);
+      const nobody = collect(a.transport.fetchCheckpoint(memberId('x'), REQUEST));
+      await expect(nobody).rejects.toMatchObject(unavailable);
+    });
+
+    it('stops the source when the receiver has had enough', async () => {
+      await link([a, b]);
+      let stopped = false;
+      b.recorder.chunks = async function* () {
+        try {
+          for (let i = 0; ; i++) yield { rows: new Uint8Array(50_000).fill(i), done: false };
+        } finally {
+          stopped = true;
+        }
+      };
+      for await (const chunk of a.transport.fetchCheckpoint(b.id, REQUEST)) {
+        if (chunk.rows[0] === 3) break;
+      }
+      await until(() => expect(stopped).toBe(true));
+    });
+  });
+}

@@ -1,0 +1,169 @@
+/** Real HTTP servers that say who they are, and a view of them on a real cluster. */
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { AddressInfo, Socket } from 'node:net';
+import type { Dispatcher } from 'undici';
+import type {
+  Client,
+  Discovery,
+  Picked,
+  PickOptions,
+  RegisterOptions,
+  Registration,
+} from '../../../../src/client/index.js';
+import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+import { until } from '../../drill.js';
+
+export type Answer = (request: IncomingMessage, response: ServerResponse) => void;
+
+export interface HttpServer extends AsyncDisposable {
+  readonly name: string;
+  readonly port: number;
+  readonly server: Server;
+  /** Open connections. */
+  readonly sockets: number;
+  /** How many connections there were in all. */
+  readonly accepted: number;
+  /** As by kill -9. */
+  cut(): void;
+}
+
+export const sayName =
+  (name: string): Answer =>
+  (request, response) => {
+    request.resume();
+    response.end(name);
+  };
+
+export async function startServer(name: string, answer = sayName(name)): Promise<HttpServer> {
+  // Idle connections stay open through any test: who closes one does it on purpose.
+  const server = createServer({ keepAliveTimeout: 300_000 }, answer);
+  const sockets = new Set<Socket>();
+  let accepted = 0;
+  server.on('connection', (socket) => {
+    accepted++;
+    sockets.add(socket);
+    socket.on('close', () => sockets.delete(socket));
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  const { port } = server.address() as AddressInfo;
+  const cut = () => {
+    server.close();
+    for (const socket of sockets) socket.resetAndDestroy();
+  };
+  return {
+    ...{ name, port, server, cut },
+    get sockets() {
+      return sockets.size;
+    },
+    get accepted() {
+      return accepted;
+    },
+    [Symbol.asyncDispose]: async () => cut(),
+  };
+}
+
+/** A cluster of one, a client, and servers that go with it. */
+export class World implements AsyncDisposable {
+  readonly cluster: TestCluster;
+  readonly client: Client;
+  /** Each in turn whatever it answers, so that tests can count. */
+  readonly discovery: Discovery;
+  readonly #servers: HttpServer[] = [];
+
+  constructor(cluster: TestCluster) {
+    this.cluster = cluster;
+    this.client = cluster.connect();
+    const retry = { retriesMin: 1_000 };
+    const balancing = { ejection: false, breaker: false, retry } as const;
+    this.discovery = this.client.discover('web', { balancer: 'round-robin', balancing });
+  }
+
+  static async start(): Promise<World> {
+    return new World(await startTestCluster({ members: 1 }));
+  }
+
+  async serve(
+    name: string,
+    options: { readonly answer?: Answer } & RegisterOptions = {},
+  ): Promise<{ server: HttpServer; registration: Registration }> {
+    const { answer, ...rest } = options;
+    const server = await startServer(name, answer);
+    this.#servers.push(server);
+    return { server, registration: await this.register(name, { port: server.port, ...rest }) };
+  }
+
+  /** On the roll, and nobody is there. */
+  async registerDead(name: string): Promise<Registration> {
+    const server = await startServer(name);
+    await server[Symbol.asyncDispose]();
+    return this.register(name, { port: server.port });
+  }
+
+  /** Resolves when the view has it. */
+  async register(
+    id: string,
+    { address = '127.0.0.1', port, ...rest }: { readonly port: number } & RegisterOptions,
+  ): Promise<Registration> {
+    const registration = await this.client.register('web', { address, port }, { id, ...rest });
+    await this.untilSeen(id);
+    return registration;
+  }
+
+  async untilSeen(id: string): Promise<void> {
+    await until(() => this.discovery.instances.some((each) => each.id === id), `${id} is seen`);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.cluster.close();
+    for (const server of this.#servers) await server[Symbol.asyncDispose]();
+  }
+}
+
+export interface Reported {
+  readonly id: string;
+  readonly result: string;
+  readonly latencyMs: number | undefined;
+}
+
+/** What is picked and reported through a view, while it goes on as before. */
+export function listenTo(discovery: { acquire(options?: PickOptions): Picked }): {
+  readonly reports: Reported[];
+  underWay(): number;
+} {
+  const reports: Reported[] = [];
+  let picks = 0;
+  const acquire = discovery.acquire.bind(discovery);
+  discovery.acquire = (options) => {
+    const picked = acquire(options);
+    const report = picked.report.bind(picked);
+    picks++;
+    picked.report = (result, latencyMs) => {
+      reports.push({ id: picked.instance.id, result, latencyMs });
+      report(result, latencyMs);
+    };
+    return picked;
+  };
+  return { reports, underWay: () => picks - reports.length };
+}
+
+type Ask = Partial<Dispatcher.RequestOptions>;
+
+/** Resolves with the name of who answered. */
+export async function ask(dispatcher: Dispatcher, options: Ask = {}): Promise<string> {
+  const request = { origin: 'http://web.rollcall', path: '/', method: 'GET', ...options };
+  const { body } = await dispatcher.request(request);
+  return body.text();
+}
+
+/** How many of so many requests each has answered. */
+export async function spread(
+  dispatcher: Dispatcher,
+  times: number,
+): Promise<Record<string, number>> {
+  const counts: Record<string, number> = {};
+  for (let i = 0; i < times; i++) {
+    const name = await ask(dispatcher);
+    counts[name] = (counts[name] ?? 0) + 1;
+  }
+  return counts;
+}

@@ -1,0 +1,310 @@
+/**
+ * One member as an automaton: its core, its disk and the writes under way, and what each input makes of them.
+ * An input never changes the state it is given to, but a copy. Its disk keeps what was synced, and a crash
+ * keeps that alone. Rules that concern one member are judged here, at the moment they are broken.
+ */
+
+import { lastOf } from '../../../../src/raft/log.js';
+import { type InstallOrder, Raft, type RaftOptions } from '../../../../src/raft/raft.js';
+import { asIndex, asTerm, type Index } from '../../../../src/types/ids.js';
+import type { HardState, LogWrite, Run, SnapshotMeta } from '../../../../src/types/log.js';
+import type { RaftMessage } from '../../../../src/types/message.js';
+import { applyWrite, batchOf, cutTo } from '../entries.js';
+import { fork, nameOf, stateOf } from './opened.js';
+import { identitiesOf } from './view.js';
+
+export interface WorldDisk {
+  readonly hardState: HardState;
+  readonly snapshot: SnapshotMeta;
+  /** What the snapshot holds: the identities of its entries. */
+  readonly state: readonly string[];
+  readonly runs: readonly Run[];
+}
+
+/** A member's state, offered to whoever has to fetch it. */
+export interface StateOffer {
+  readonly type: 'state';
+  readonly from: RaftMessage['from'];
+  readonly snapshot: SnapshotMeta;
+  readonly state: readonly string[];
+}
+
+export type Parcel = RaftMessage | StateOffer;
+
+interface Writing {
+  readonly token: number;
+  readonly write: LogWrite;
+  readonly sendAfterPersist: readonly RaftMessage[];
+}
+
+/** `leader`: while it leads. */
+export type SlowDisks = 'all' | 'leader' | 'none';
+
+export interface MemberOptions extends Omit<RaftOptions, 'initial'> {
+  readonly slowDisks: SlowDisks;
+}
+
+export type Local =
+  | 'campaign'
+  | 'lapse'
+  | 'beat'
+  | 'persist'
+  | 'crash'
+  | 'propose'
+  | 'change'
+  | 'read'
+  | 'lose the leader'
+  | 'checkpoint';
+
+export type Input =
+  | { readonly local: Local; readonly number: number }
+  | { readonly parcel: Parcel };
+
+export interface Served {
+  readonly id: number;
+  readonly index: number;
+}
+
+/** What an input has brought about. */
+export class Effects {
+  readonly sent: Parcel[] = [];
+  readonly reads: Served[] = [];
+  readonly problems: string[] = [];
+}
+
+/** A sleeper may not sleep for ever: more ticks than any timeout has. */
+const TICKS_MAX = 10;
+
+export class WorldMember {
+  readonly options: MemberOptions;
+  raft: Raft;
+  disk: WorldDisk;
+  applied: string[];
+  writing: Writing[] = [];
+  installing: InstallOrder | undefined;
+
+  constructor(options: MemberOptions, disk: WorldDisk, raft = load(options, disk)) {
+    this.options = options;
+    this.disk = disk;
+    this.applied = [...disk.state];
+    this.raft = raft;
+  }
+
+  get name(): string {
+    const { raft, disk, writing, installing, applied } = this;
+    return nameOf([raft, disk, writing, installing, applied]);
+  }
+
+  /** The next state; `undefined` when this input cannot happen here. */
+  after(input: Input, effects: Effects): WorldMember | undefined {
+    const next = this.#twin();
+    if (!next.#take(input, effects)) return undefined;
+    next.#pump(effects);
+    while (!next.#isSlow && next.#persist(effects)) next.#pump(effects);
+    if (!('local' in input) || input.local !== 'crash') next.#judgeProgress(this, effects);
+    return next;
+  }
+
+  /** I5; a crash may forget what was not synced, and applies again what it had applied. */
+  #judgeProgress({ raft, applied }: WorldMember, effects: Effects): void {
+    const { term, commitIndex } = this.raft;
+    if (term < raft.term) effects.problems.push(`I5: the term falls to ${term}`);
+    if (commitIndex < raft.commitIndex) effects.problems.push(`I5: commit falls to ${commitIndex}`);
+    if (this.applied.length < applied.length) effects.problems.push('I5: applied falls');
+  }
+
+  get #isSlow(): boolean {
+    const { slowDisks } = this.options;
+    return slowDisks === 'all' || (slowDisks === 'leader' && this.raft.role === 'leader');
+  }
+
+  #twin(): WorldMember {
+    const twin = new WorldMember(this.options, this.disk, fork(this.raft));
+    twin.applied = [...this.applied];
+    twin.writing = [...this.writing];
+    twin.installing = this.installing;
+    return twin;
+  }
+
+  #take(input: Input, effects: Effects): boolean {
+    if ('parcel' in input) return this.#receive(input.parcel);
+    const { raft } = this;
+    switch (input.local) {
+      case 'campaign':
+        return this.#tickUntil(() => raft.role !== 'leader' && stateOf(raft).electionTicks === 0);
+      case 'lapse':
+        return this.#lapse();
+      case 'beat':
+        if (raft.role === 'leader') raft.tick();
+        return raft.role === 'leader';
+      case 'persist':
+        return this.#persist(effects);
+      case 'crash':
+        return this.#crash();
+      case 'propose':
+        return raft.propose(batchOf([`x${input.number}`]), 0) !== undefined;
+      case 'change':
+        return this.#changeLast();
+      case 'read':
+        raft.readIndex(input.number);
+        return true;
+      case 'lose the leader':
+        return this.#loseLeader();
+      case 'checkpoint':
+        return this.#checkpoint(effects);
+    }
+  }
+
+  /** The learner votes from now on, or the last voter is none any more. */
+  #changeLast(): boolean {
+    const { voters, learners, removed = [] } = this.raft.configuration;
+    const next =
+      learners.length > 0
+        ? { voters: [...voters, ...learners], learners: [] }
+        : { voters: voters.slice(0, -1), learners, removed: [...removed, voters.at(-1)!.id] };
+    return this.raft.proposeConfiguration(next) === 'accepted';
+  }
+
+  #receive(parcel: Parcel): boolean {
+    if (parcel.type === 'state') return this.#install(parcel);
+    this.raft.step(parcel);
+    return true;
+  }
+
+  #tickUntil(isDone: () => boolean): boolean {
+    if (this.raft.role === 'leader') return false;
+    for (let ticks = 0; ticks < TICKS_MAX; ticks++) {
+      this.raft.tick();
+      if (isDone()) return true;
+    }
+    return false;
+  }
+
+  /** Loyalty ends a tick before patience does. */
+  #lapse(): boolean {
+    const state = stateOf(this.raft);
+    const { electionTicksMin } = this.options;
+    if (state.leader === undefined || state.electionTicks >= electionTicksMin) return false;
+    return this.#tickUntil(() => state.electionTicks >= electionTicksMin);
+  }
+
+  #loseLeader(): boolean {
+    const { leader } = this.raft;
+    if (leader === undefined || leader === this.options.self) return false;
+    this.raft.peerDown(leader);
+    return true;
+  }
+
+  /** The oldest write is synced. Answers that waited for it leave now. */
+  #persist(effects: Effects): boolean {
+    const writing = this.writing.shift();
+    if (writing === undefined) return false;
+    const { token, write, sendAfterPersist } = writing;
+    const hardState = write.hardState ?? this.disk.hardState;
+    this.#judgeVote(hardState, effects);
+    this.disk = { ...this.disk, hardState, runs: applyWrite(this.disk.runs, write) };
+    this.raft.persisted(token);
+    for (const message of sendAfterPersist) this.#send(message, effects);
+    return true;
+  }
+
+  #judgeVote(next: HardState, effects: Effects): void {
+    const { term, votedFor } = this.disk.hardState;
+    if (next.term < term) effects.problems.push(`the term on disk falls to ${next.term}`);
+    if (next.term === term && votedFor !== undefined && next.votedFor !== votedFor) {
+      effects.problems.push(`the vote of term ${term} changes from ${votedFor}`);
+    }
+  }
+
+  #crash(): boolean {
+    this.applied = [...this.disk.state];
+    this.writing = [];
+    this.installing = undefined;
+    this.raft = load(this.options, this.disk);
+    return true;
+  }
+
+  #checkpoint(effects: Effects): boolean {
+    const index = asIndex(this.applied.length);
+    if (index <= this.disk.snapshot.index) return false;
+    const snapshot = this.raft.snapshotAt(index);
+    const state = [...this.applied];
+    this.disk = { ...this.disk, snapshot, state, runs: cutTo(this.disk.runs, index) };
+    this.raft.trim(index);
+    effects.sent.push({ type: 'state', from: this.options.self, snapshot, state });
+    return true;
+  }
+
+  /** Switches the base of the disk behind all earlier writes; the log there is gone. */
+  #install({ from, snapshot, state }: StateOffer): boolean {
+    const order = this.installing;
+    if (order?.from !== from || order.snapshot.index > snapshot.index) return false;
+    if (snapshot.index < this.applied.length || this.writing.length > 0) return false;
+    this.disk = { ...this.disk, snapshot, state, runs: [] };
+    this.applied = [...state];
+    this.installing = undefined;
+    this.raft.snapshotInstalled(snapshot);
+    return true;
+  }
+
+  /** Does what the core asks for until it asks for nothing. */
+  #pump(effects: Effects): void {
+    for (let ready = this.raft.takeReady(); ready; ready = this.raft.takeReady()) {
+      const { token, write, sendAfterPersist } = ready;
+      if (write !== undefined) this.writing.push({ token, write, sendAfterPersist });
+      else if (sendAfterPersist.length > 0) {
+        effects.problems.push('messages wait for a write that is not there');
+      }
+      for (const message of ready.send) this.#send(message, effects);
+      for (const run of ready.committed) this.#apply(run, effects);
+      effects.reads.push(...ready.reads);
+      this.installing = ready.install ?? this.installing;
+    }
+  }
+
+  #apply(run: Run, effects: Effects): void {
+    if (run.first !== this.applied.length + 1) effects.problems.push(`skips to ${run.first}`);
+    this.applied.push(...identitiesOf([run]));
+    this.raft.applied(lastOf(run));
+  }
+
+  /** I6: whatever a message promises is on disk when it leaves. */
+  #send(message: RaftMessage, effects: Effects): void {
+    if (message.type === 'appendResponse' && message.accepted && !this.#isOnDisk(message.index)) {
+      effects.problems.push(`acknowledges entry ${message.index}, which its disk does not hold`);
+    }
+    const voted = voteIn(message);
+    const { term, votedFor } = this.disk.hardState;
+    if (voted !== undefined && (term !== message.term || votedFor !== voted)) {
+      effects.problems.push(`votes for ${voted} in term ${message.term}, not so on its disk`);
+    }
+    effects.sent.push(message);
+  }
+
+  #isOnDisk(index: Index): boolean {
+    if (index <= this.disk.snapshot.index) return true;
+    const run = this.disk.runs.find((held) => held.first <= index && lastOf(held) >= index);
+    return run !== undefined && run.term === this.raft.termAt(index);
+  }
+}
+
+/** For whom the sender of this message has voted, as it says. */
+function voteIn(message: RaftMessage): string | undefined {
+  if (message.type === 'voteRequest' && !message.pre) return message.from;
+  if (message.type === 'voteResponse' && !message.pre && message.granted) return message.to;
+  return undefined;
+}
+
+export function emptyDisk(configuration: SnapshotMeta['configuration']): WorldDisk {
+  return {
+    hardState: { term: asTerm(0), votedFor: undefined, commitIndex: asIndex(0) },
+    snapshot: { index: asIndex(0), term: asTerm(0), configuration },
+    state: [],
+    runs: [],
+  };
+}
+
+function load(options: MemberOptions, { hardState, snapshot, runs }: WorldDisk): Raft {
+  const initial = { hardState, snapshot, runs, appliedIndex: snapshot.index };
+  return new Raft({ ...options, initial });
+}

@@ -1,0 +1,155 @@
+/**
+ * Breadth first through a world: every state once, the nearest first, so that the first violation is one that
+ * takes the fewest steps. Ends at the first violation, or when there is nothing new.
+ */
+import { describeMessage } from '../../../../src/raft/describe.js';
+import type { Input } from './member.js';
+import { Table } from './table.js';
+import type { View } from './view.js';
+import { type Action, type Bounds, ROW_WIDTH, World } from './world.js';
+
+export interface Findings {
+  readonly states: number;
+  readonly transitions: number;
+  readonly depth: number;
+  readonly memberStates: number;
+  readonly networks: number;
+  /** Nothing is left within the bounds. */
+  readonly isComplete: boolean;
+  readonly problems: readonly string[];
+  /** The shortest way to the problem, a line a step. */
+  readonly trace: readonly string[];
+}
+
+export interface SearchLimits {
+  readonly statesMax: number;
+  /** Called now and then. */
+  progress(states: number, depth: number): void;
+}
+
+const PROGRESS_STATES = 1 << 18;
+const MEMBER_BITS = 2;
+
+export class Search {
+  readonly #world: World;
+  readonly #bounds: Bounds;
+  readonly #limits: SearchLimits;
+  readonly #table = new Table(ROW_WIDTH);
+  #transitions = 0;
+  #depth = 0;
+
+  constructor(bounds: Bounds, limits: SearchLimits) {
+    this.#world = new World(bounds);
+    this.#bounds = bounds;
+    this.#limits = limits;
+  }
+
+  run(): Findings {
+    this.#table.add(this.#world.first(), [0, 0]);
+    let levelEnd = 1;
+    for (let at = 0; at < this.#table.count; at++) {
+      if (at === levelEnd) {
+        levelEnd = this.#table.count;
+        this.#depth++;
+      }
+      if (this.#depth === this.#bounds.depth || this.#table.count > this.#limits.statesMax) {
+        return this.#findings(this.#depth === this.#bounds.depth, [], []);
+      }
+      const problems = this.#expand(at);
+      if (problems !== undefined) return problems;
+    }
+    return this.#findings(true, [], []);
+  }
+
+  #expand(at: number): Findings | undefined {
+    for (const { row, action, problems } of this.#world.steps(this.#table.row(at).slice())) {
+      this.#transitions++;
+      const isNew = this.#table.add(row, [at, packed(action)]);
+      if (problems.length > 0) return this.#findings(false, problems, this.#trace(at, action));
+      if (isNew && this.#table.count % PROGRESS_STATES === 0) {
+        this.#limits.progress(this.#table.count, this.#depth);
+      }
+    }
+    return undefined;
+  }
+
+  #findings(isComplete: boolean, problems: readonly string[], trace: readonly string[]): Findings {
+    const { automaton, network } = this.#world;
+    return {
+      states: this.#table.count,
+      transitions: this.#transitions,
+      depth: this.#depth,
+      memberStates: automaton.memberStates,
+      networks: network.count,
+      isComplete,
+      problems,
+      trace,
+    };
+  }
+
+  #trace(last: number, action: Action): string[] {
+    const actions = [action];
+    for (let at = last; at !== 0; ) {
+      const [parent, taken] = this.#table.origin(at);
+      actions.unshift(unpacked(taken));
+      at = parent;
+    }
+    return this.#replay(actions);
+  }
+
+  #replay(actions: readonly Action[]): string[] {
+    const lines: string[] = [];
+    let row = Array.from(this.#table.row(0));
+    for (const { member, input } of actions) {
+      const { automaton } = this.#world;
+      const before = automaton.view(row[member]!);
+      for (const step of this.#world.steps(row)) {
+        if (step.action.member !== member || step.action.input !== input) continue;
+        row = [...step.row];
+        break;
+      }
+      const after = automaton.view(row[member]!);
+      lines.push(`${describeInput(automaton.input(input), after)}${describeChange(before, after)}`);
+    }
+    return lines;
+  }
+}
+
+function packed({ member, input }: Action): number {
+  return (input << MEMBER_BITS) | member;
+}
+
+function unpacked(action: number): Action {
+  return { member: action & ((1 << MEMBER_BITS) - 1), input: action >>> MEMBER_BITS };
+}
+
+const VERBS = {
+  campaign: 'runs out of patience',
+  lapse: 'has not heard its leader for a while',
+  beat: 'ticks',
+  persist: 'has synced its oldest write',
+  crash: 'crashes and starts again',
+  propose: 'takes an entry',
+  change: 'changes the members',
+  read: 'is asked for a read',
+  'lose the leader': 'sees its leader close the connection',
+  checkpoint: 'takes a checkpoint',
+} as const;
+
+function describeInput(input: Input, { self }: View): string {
+  if ('local' in input) return `${self} ${VERBS[input.local]}`;
+  const { parcel } = input;
+  if (parcel.type !== 'state') return describeMessage(parcel);
+  return `${self} fetches the state of ${parcel.from} at ${parcel.snapshot.index}`;
+}
+
+function describeChange(before: View, after: View): string {
+  const parts: string[] = [];
+  if (before.role !== after.role || before.term !== after.term) {
+    parts.push(`${after.role} in term ${after.term}`);
+  }
+  if (after.commitIndex !== before.commitIndex) parts.push(`commit ${after.commitIndex}`);
+  const written = (view: View) => view.durable.join(' ');
+  if (written(after) !== written(before)) parts.push(`disk [${written(after)}]`);
+  return parts.length === 0 ? '' : `  ⇒ ${after.self}: ${parts.join(', ')}`;
+}

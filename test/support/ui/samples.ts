@@ -1,0 +1,239 @@
+/** Views as a member makes them, for pictures and for numbers that no test cluster has: healthy, in trouble, with thousands of services. */
+import type {
+  Calls,
+  Counts,
+  Frame,
+  Happening,
+  InstanceRow,
+  ServiceRow,
+  Views,
+} from '../../../src/types/views.js';
+
+export interface Scene {
+  readonly services: number;
+  readonly isInTrouble: boolean;
+  readonly time: number;
+}
+
+const MINUTE = 60_000;
+const DAY = 24 * 60 * MINUTE;
+
+function frame({ time }: Scene): Frame {
+  return {
+    ...{ cluster: 'prod', clusterId: 'k3f9', namespace: 'default', member: 'r2', time },
+    others: [
+      { name: 'r1', url: 'http://10.0.0.1:8657/ui/' },
+      { name: 'r3', url: 'http://10.0.0.3:8657/ui/' },
+    ],
+    ...{ revision: 48_211, leaderlessSince: 0, who: 'token:ann', isOpen: false },
+    may: { operate: true, write: true, readValues: true },
+  };
+}
+
+function calls(perSecond: number, failures = 0): Calls {
+  return {
+    ...{ perSecond, failures, failedShare: failures / (perSecond * 60) },
+    ...{ medianMs: 4, p99Ms: 38, maxMs: 1_212, callers: 38 },
+  };
+}
+
+const NAMES = [
+  ...['web', 'basket', 'checkout', 'catalogue', 'images', 'login', 'mail', 'payments', 'prices'],
+  ...['ratings', 'search', 'sessions', 'stock', 'taxes', 'users', 'web-admin', 'web-edge'],
+];
+
+function counts(fields: Partial<Counts>): Counts {
+  return { up: 0, starting: 0, draining: 0, down: 0, suspect: 0, missing: 0, ...fields };
+}
+
+export function serviceRows(scene: Scene): ServiceRow[] {
+  return Array.from({ length: scene.services }, (_, i) => {
+    const name = `${NAMES[i % NAMES.length]}${i < NAMES.length ? '' : `-${Math.floor(i / NAMES.length)}`}`;
+    const up = name === 'web' ? 12 : 3 + ((i * 7) % 9);
+    const isShort = scene.isInTrouble && i === 0;
+    const own = isShort ? { up: 9, missing: 3 } : i === 15 ? { up: 2, draining: 1 } : { up };
+    const instances = isShort ? 9 : i === 15 ? 3 : up;
+    return {
+      ...{ name, instances, expected: i % 3 === 0 ? up : 0, ...counts(own) },
+      since: scene.time - (isShort ? 7 * MINUTE : (i + 1) * 3 * DAY),
+      calls: calls(612 / (i + 1), isShort ? 37 : 0),
+    };
+  });
+}
+
+function happening(id: string, fields: Partial<Happening>): Happening {
+  return { ...{ id, time: 0, kind: '', text: '', who: '', why: '', place: '' }, ...fields };
+}
+
+function happenings({ time, isInTrouble }: Scene): Happening[] {
+  const lost = happening('1', {
+    ...{ time: time - 7 * MINUTE, kind: 'lost', place: 'services/web?tab=left' },
+    text: '3 instances: all of host7; disconnected; web',
+  });
+  return [
+    ...(isInTrouble ? [lost] : []),
+    happening('2', {
+      ...{ time: time - 12 * MINUTE, kind: 'change', place: 'values/config/shop/limits' },
+      ...{ text: '/config/shop/limits', who: 'token:ann', why: 'Black Friday' },
+    }),
+    happening('3', {
+      ...{ time: time - 13 * MINUTE, kind: 'drain', place: 'services/web-admin' },
+      ...{ text: 'web-admin/host2-8080 for 1 h', who: 'token:ann', why: 'new disk' },
+    }),
+    happening('4', {
+      ...{ time: time - 14 * MINUTE, kind: 'joined', place: 'services/web-edge' },
+      text: 'web-edge/host4-8443 at 10.0.0.4:8443',
+    }),
+  ];
+}
+
+function instances({ time, isInTrouble }: Scene): InstanceRow[] {
+  return Array.from({ length: isInTrouble ? 9 : 12 }, (_, i) => {
+    const host = isInTrouble && i > 5 ? i + 2 : i + 1;
+    const isDrained = i === 1;
+    return {
+      ...{ id: `host${host}-8080`, state: isDrained ? 'DRAINING' : 'UP', isSuspect: false },
+      ...{ address: `10.0.0.${host}`, port: 8080, url: `http://10.0.0.${host}:8080` },
+      ...{ zone: 'abc'[i % 3]!, version: i % 4 === 3 ? '7.1.0' : '7.0.2', weight: 1 },
+      ...{ tags: { team: 'shop', commit: '4be1a72' }, joined: time - 2 * DAY, session: 4_012 + i },
+      ...(isDrained
+        ? {
+            override: {
+              ...{ action: 'drain', until: time + 46 * MINUTE, who: 'token:ann', why: 'new disk' },
+            },
+          }
+        : {}),
+      calls: calls(51, i === 4 ? 3 : 0),
+    } as InstanceRow;
+  });
+}
+
+const LIMITS = '{\n  "rps": 200,\n  "burst": 40,\n  "perCustomer": {\n    "rps": 5\n  }\n}\n';
+
+/** Everything that the page can ask for, whatever the query says but for names. */
+export function samples(scene: Scene, query: URLSearchParams): Views {
+  const rows = serviceRows(scene);
+  const find = query.get('find') ?? query.get('text') ?? '';
+  const matching = rows.filter(({ name }) => name.includes(find));
+  const { time } = scene;
+  const name = query.get('name') ?? 'web';
+  const sum = (key: keyof Counts) => rows.reduce((total, row) => total + row[key], 0);
+  const path = query.get('path') ?? '/';
+  const past = (revision: number, version: number, days: number, who: string, why: string) => ({
+    ...{ revision, version, time: time - days * DAY, who, why, bytes: 78 },
+  });
+  const around = frame(scene);
+  return {
+    now: {
+      frame: around,
+      problems: scene.isInTrouble
+        ? [
+            {
+              ...{ level: 'broken', word: 'SHORT', since: time - 7 * MINUTE },
+              text: 'web has 9 of 12 instances UP',
+              ...{ cause: 'services/web?tab=left', causeText: 'Who left, and why' },
+            },
+            {
+              ...{ level: 'risk', word: 'RISK', since: time - 7 * MINUTE },
+              text: 'r3 does not answer: the next loss stops all changes',
+              ...{ cause: 'cluster', causeText: 'What to do' },
+            },
+          ]
+        : [],
+      services: rows.length,
+      counts: counts({ up: sum('up'), draining: sum('draining'), missing: sum('missing') }),
+      calls: calls(1_204, scene.isInTrouble ? 18 : 0),
+      callsSilent: scene.isInTrouble ? ['r3'] : [],
+      survival: 'The cluster survives the loss of 1 more member.',
+      happenings: happenings(scene),
+      ...{ problemsInAll: scene.isInTrouble ? 2 : 0, unseen: '' },
+    },
+    services: {
+      frame: around,
+      rows: matching.slice(0, 200),
+      ...{ matching: matching.length, all: rows.length, closest: ['web'] },
+    },
+    service: {
+      frame: around,
+      service: rows.find((row) => row.name === name) ?? rows[0]!,
+      ...{ instances: instances(scene), matching: scene.isInTrouble ? 9 : 12 },
+      gone: scene.isInTrouble
+        ? [7, 8, 9].map((port) => ({
+            ...{ id: `host7-808${port}`, address: '10.0.0.7', port: 8080 + port },
+            ...{ time: time - 7 * MINUTE, reason: 'disconnected', who: '', isBack: false },
+            text: 'Its connection was closed, and it did not come back within 5 s.',
+          }))
+        : [],
+      callers: ['basket', 'web-edge', 'mail'].map((caller, i) => ({
+        ...{ name: caller, address: `10.0.1.${i + 1}`, isBehind: i === 2 },
+      })),
+      ...{
+        callsSilent: [],
+        silent: [],
+        unseen: '',
+        settings: '{\n  "expect": 12,\n  "policy": "p2c"\n}',
+      },
+    },
+    values: {
+      frame: around,
+      path,
+      value: {
+        ...{ version: 7, revision: 48_100, time: time - 1 * DAY, who: 'token:ann' },
+        ...{ why: 'Black Friday', bytes: LIMITS.length, kind: 'persistent', text: LIMITS },
+        ...{ mayRead: true, mayWrite: true },
+      },
+      history: [
+        past(48_100, 7, 1, 'token:ann', 'Black Friday'),
+        past(31_007, 6, 12, 'token:ci', 'release 41'),
+        past(9_120, 5, 50, 'token:bo', ''),
+      ],
+      children: ['config', 'features', 'locks'].map((child, i) => ({
+        path: `${path === '/' ? '' : path}/${child}`,
+        ...{ children: i * 4, bytes: i === 1 ? 312 : 0 },
+      })),
+      hasMore: false,
+    },
+    events: {
+      frame: around,
+      happenings: happenings(scene),
+      silent: [],
+      since: time - 3 * DAY,
+      hasMore: true,
+      unseen: '',
+    },
+    find: {
+      frame: around,
+      services: matching.slice(0, 20),
+      instances: instances(scene).map(({ id }) => ({ service: 'web', id })),
+      ...{ gone: [], values: ['/config/shop/limits'], happenings: happenings(scene) },
+    },
+    cluster: {
+      frame: around,
+      members: ['r1', 'r2', 'r3'].map((member, i) => ({
+        ...{ name: member, address: `10.0.0.${i + 1}:8656`, version: '0.1.0', behind: 0 },
+        ...(scene.isInTrouble && i === 2
+          ? {
+              role: 'no answer',
+              isWell: false,
+              isAbsent: true,
+              trouble: 'r3 does not answer since 11:57',
+            }
+          : {
+              role: i === 0 ? 'leader' : 'follows r1',
+              isWell: true,
+              isAbsent: false,
+              trouble: '',
+            }),
+      })),
+      survival: scene.isInTrouble
+        ? 'The next loss stops all changes.'
+        : 'The cluster survives the loss of 1 more member.',
+      sessions: rows.slice(0, 12).map((row, i) => ({
+        ...{ id: 4_012 + i, name: `0x${(4_012 + i).toString(16)}`, nodes: 1 + (i % 3) },
+        ...{ label: `${row.name}@host${i + 1}`, member: `r${1 + (i % 3)}` },
+        ...{ opened: time - 2 * DAY, isDetached: i === 3 },
+      })),
+      ...{ sessionsInAll: 228, nodes: 4_312, watches: 611, unseen: '' },
+    },
+  };
+}

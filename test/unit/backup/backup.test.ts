@@ -1,0 +1,142 @@
+/**
+ * Goal: a backup is what was saved, or it is said what is wrong with it, and where. Method: real files, harmed byte by
+ * byte.
+ */
+import { execFileSync, execFile as start } from 'node:child_process';
+import {
+  existsSync,
+  lstatSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { surveyBackup, writeBackup } from '../../../src/backup/read.js';
+import { KNOWN_VERSION } from '../../../src/types/version.js';
+import { errorWith } from '../../support/errors.js';
+import { needs } from '../../support/needs.js';
+import { redact } from '../../support/redact.js';
+import { SmallDisk, tmpfsMissing } from '../../support/small-disk.js';
+import { blocksOf, drivenState } from './support.js';
+
+const execFile = promisify(start);
+const folder = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
+const file = join(folder, 'whole');
+let whole: Buffer;
+
+beforeAll(async () => {
+  const grown: number[] = [];
+  const bytes = await writeBackup(file, blocksOf(drivenState()), (more) => grown.push(more));
+  whole = readFileSync(file);
+  expect([whole.length, grown.at(-1)]).toEqual([bytes, bytes]);
+});
+
+afterAll(() => rmSync(folder, { recursive: true }));
+
+test('a device or pipe is written into: as root, saving to /dev/null had put a file in its place', async () => {
+  const pipe = join(folder, 'pipe');
+  execFileSync('mkfifo', [pipe]);
+  const reading = execFile('cat', [pipe], { encoding: 'buffer', timeout: 10_000 });
+  await writeBackup(pipe, blocksOf(drivenState()));
+  expect(lstatSync(pipe).isFIFO()).toBe(true);
+  expect((await reading).stdout.equals(whole)).toBe(true);
+});
+
+const survey = (bytes: Uint8Array) => {
+  const harmed = join(folder, 'harmed');
+  writeFileSync(harmed, bytes);
+  return surveyBackup(harmed);
+};
+
+test('it says whose state it is, of when, and how much is in it', async () => {
+  expect(await surveyBackup(file)).toMatchObject({
+    head: { cluster: 'shop', member: 'r2', history: { generation: 1 } },
+    ...{ nodes: 29, instances: 3, sessions: 3, bytes: whole.length },
+  });
+});
+
+test('whichever byte is wrong: it is found, and the place that is named holds it', async () => {
+  const step = 31;
+  for (let at = 0; at < whole.length; at += step) {
+    const harmed = Buffer.from(whole);
+    harmed[at]! ^= 1 << (at % 8);
+    const error: Error = await survey(harmed).then(
+      () => expect.fail(`byte ${at} was not missed`),
+      (found) => found,
+    );
+    if (at < 17) continue;
+    const [, from, to] = /\b(\d+)\D+(\d+)\b/.exec(redact(error.message)) ?? [];
+    expect([Number(from) <= at, at < Number(to)], `${at}: ${error.message}`).toEqual([true, true]);
+  }
+});
+
+test('one that ends early, wherever, is told from one that is damaged', async () => {
+  const messages = new Set<string>();
+  for (let length = 1; length < whole.length; length += 301) {
+    const error = await survey(whole.subarray(0, length)).catch((reason) => reason);
+    expect(error).toEqual(errorWith('CORRUPT', String(length)));
+    messages.add(redact(error.message, { folder, length }));
+  }
+  expect([...messages]).toMatchInlineSnapshot(`
+    [
+      "CORRUPT: <folder>/harmed ends at byte <length>: the rest is missing",
+    ]
+  `);
+});
+
+test.each([
+  ['an empty file', () => Buffer.alloc(0), 'CORRUPT'],
+  ['a foreign one', () => Buffer.from('{"name":"web"}'), 'INVALID_ARGUMENT'],
+  ['two, one behind the other', () => Buffer.concat([whole, whole]), 'CORRUPT'],
+  [
+    'one of a newer layout',
+    () => Buffer.concat([whole.subarray(0, 16), Buffer.from([9]), whole.subarray(17)]),
+    'NEWER_VERSION',
+  ],
+  [
+    'one from before the first release',
+    () => Buffer.concat([whole.subarray(0, 16), Buffer.from([1]), whole.subarray(17)]),
+    'OLDER_VERSION',
+  ],
+])('%s is refused by name', async (_, bytes, code) => {
+  const error = await survey(bytes()).catch((reason) => reason);
+  expect(error).toEqual(errorWith(code));
+  expect(redact(error.message, { folder, length: whole.length })).toMatchSnapshot();
+});
+
+test('a state that only a newer build can read is refused before it is read', async () => {
+  const newer = join(folder, 'newer');
+  await writeBackup(newer, blocksOf(drivenState(), KNOWN_VERSION + 1));
+  await expect(surveyBackup(newer)).rejects.toMatchObject({ code: 'NEWER_VERSION' });
+});
+
+test('a source that breaks off leaves nothing, and what was there before stays', async () => {
+  async function* broken() {
+    yield* blocksOf(drivenState());
+    throw new Error('gone');
+  }
+  const before = readdirSync(folder);
+  await expect(writeBackup(join(folder, 'new'), broken())).rejects.toThrow('gone');
+  await expect(writeBackup(file, broken())).rejects.toThrow('gone');
+  await expect(writeBackup(folder, broken())).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+  expect(existsSync(join(folder, 'new'))).toBe(false);
+  expect(readdirSync(folder)).toEqual(before);
+  expect(readFileSync(file).equals(whole)).toBe(true);
+});
+
+test('a full disk leaves nothing half done', async (context) => {
+  needs(context, tmpfsMissing);
+  const disk = SmallDisk.mount('tmpfs', 64 * 1024);
+  async function* large() {
+    yield* blocksOf(drivenState());
+    yield new Uint8Array(100_000);
+  }
+  const saved = writeBackup(join(disk.path, 'roll'), large());
+  await expect(saved).rejects.toMatchObject({ code: 'ENOSPC' });
+  expect(readdirSync(disk.path)).toEqual([]);
+});

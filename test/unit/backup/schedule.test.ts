@@ -1,0 +1,142 @@
+/**
+ * Goal: there is always a recent backup, never more of them than were wanted, and nobody's last one ever goes. Method: real
+ * folders, with what others and wrong clocks have left there.
+ */
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { surveyBackup } from '../../../src/backup/read.js';
+import { BackupSchedule, type ScheduleOptions } from '../../../src/backup/schedule.js';
+import { firstHistory, type History } from '../../../src/types/history.js';
+import { asClusterId } from '../../../src/types/ids.js';
+import { blocksOf, drivenState, LINEAGE } from './support.js';
+
+const HISTORY = firstHistory(LINEAGE);
+const PATIENCE = { timeout: 10_000 };
+
+function emptyFolder(): string {
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  return dir;
+}
+
+interface Running {
+  readonly schedule: BackupSchedule;
+  readonly warnings: readonly string[];
+  /** How many were begun. */
+  readonly attempts: number;
+  stop(): Promise<void>;
+}
+
+/** `fails`: so many at first. */
+function run(options: Pick<ScheduleOptions, 'dir'> & Partial<ScheduleOptions>, fails = 0): Running {
+  const warnings: string[] = [];
+  const say = ({ event }: { readonly event: string }) => void warnings.push(event);
+  const logger = { debug() {}, info() {}, warn: say, error: say };
+  const stopping = new AbortController();
+  let attempts = 0;
+  async function* take() {
+    if (attempts++ < fails) throw new Error('no quorum');
+    yield* blocksOf(drivenState());
+  }
+  const whose = { member: 'r1', cluster: 'shop', history: HISTORY };
+  const schedule = new BackupSchedule({
+    ...{ everyMs: 500, keep: 3, ...whose, take, logger },
+    ...options,
+  });
+  const ended = schedule.run(stopping.signal);
+  const stop = async () => {
+    stopping.abort();
+    await ended;
+  };
+  onTestFinished(stop);
+  return {
+    schedule,
+    warnings,
+    stop,
+    get attempts() {
+      return attempts;
+    },
+  };
+}
+
+/** What the names of r1's begin with, as it writes them itself. */
+async function ownerOf(history: History): Promise<string> {
+  const dir = emptyFolder();
+  const once = run({ dir, history, everyMs: 3_600_000 });
+  await expect.poll(() => readdirSync(dir).filter(isWhole), PATIENCE).toHaveLength(1);
+  await once.stop();
+  return readdirSync(dir)[0]!.replace(/\d{8}T\d{6}Z\.backup$/, '');
+}
+
+const isWhole = (file: string): boolean => file.endsWith('.backup');
+
+test('the latest stay, a failure is said, and what others left is not touched', async () => {
+  const dir = emptyFolder();
+  const owner = await ownerOf(HISTORY);
+  expect(owner).toMatch(/^shop-[0-9a-f]{8}-r1-$/);
+  const others = [
+    `${owner}notes.txt`,
+    `${owner}a-20200101T000000Z.backup`,
+    `${owner}a-20200101T000000Z.backup.unfinished-7`,
+    `${owner}20200101T000000Z.backup.old`,
+    'r1-20200101T000000Z.backup',
+  ];
+  const old = [`${owner}20200101T000000Z.backup`, `${owner}20200102T000000Z.backup`];
+  const unfinished = `${owner}20200103T000000Z.backup.unfinished-7`;
+  for (const name of [...others, ...old, unfinished]) writeFileSync(join(dir, name), '');
+  const running = run({ dir, everyMs: 1_000 }, 1);
+  await expect.poll(() => readdirSync(dir), PATIENCE).not.toContain(old[0]);
+  await running.stop();
+  const left = readdirSync(dir);
+  expect(left).toEqual(expect.arrayContaining(others));
+  const taken = left.filter((name) => !others.includes(name));
+  expect(taken.length).toBeLessThanOrEqual(3);
+  expect(await surveyBackup(join(dir, taken[1]!))).toMatchObject({ instances: 3 });
+  expect(running.schedule.ageMs).toBeLessThan(10_000);
+  expect(running.warnings).toEqual(['backup.failed']);
+});
+
+test('what was taken while the clock was ahead goes first, and the next is not taken at once', async () => {
+  const dir = emptyFolder();
+  const owner = await ownerOf(HISTORY);
+  const ahead = [1, 2, 3].map((day) => `${owner}2999010${day}T000000Z.backup`);
+  for (const name of ahead) writeFileSync(join(dir, name), '');
+  const running = run({ dir, everyMs: 60_000 });
+  await expect.poll(() => readdirSync(dir), PATIENCE).not.toContain(ahead[0]);
+  // It took them without a pause.
+  await new Promise((resolve) => setTimeout(resolve, 300));
+  expect(running.attempts).toBe(1);
+  const [taken, ...rest] = readdirSync(dir).sort();
+  expect(rest).toEqual(ahead.slice(1));
+  expect(await surveyBackup(join(dir, taken!))).toMatchObject({ instances: 3 });
+});
+
+test('one that somebody has moved away is not taken again before the next is due', async () => {
+  const dir = emptyFolder();
+  const running = run({ dir, everyMs: 60_000 });
+  await expect.poll(() => readdirSync(dir).filter(isWhole), PATIENCE).toHaveLength(1);
+  rmSync(join(dir, readdirSync(dir)[0]!));
+  await new Promise((resolve) => setTimeout(resolve, 300));
+  expect(running.attempts).toBe(1);
+});
+
+test('clusters whose members are called the same, and one before its recovery, keep theirs in one folder', async () => {
+  const dir = emptyFolder();
+  const histories = [
+    HISTORY,
+    firstHistory(asClusterId('d'.repeat(32))),
+    { ...HISTORY, generation: 2, mark: 'one' },
+    { ...HISTORY, generation: 2, mark: 'other' },
+  ];
+  const all = histories.map((history) => run({ dir, history, keep: 1 }));
+  await expect.poll(() => Math.min(...all.map(({ attempts }) => attempts)), PATIENCE).toBe(3);
+  for (const each of all) await each.stop();
+  const owners = await Promise.all(histories.map(ownerOf));
+  for (const owner of owners) {
+    const own = readdirSync(dir).filter((file) => file.startsWith(owner) && isWhole(file));
+    expect(own).toHaveLength(1);
+  }
+  expect(new Set(owners).size).toBe(histories.length);
+});

@@ -1,0 +1,34 @@
+/** Goal: what nobody told is never shown as nothing. */
+import { expect, test } from 'vitest';
+import { askEach } from '../../../src/cli/picture.js';
+import type { Client } from '../../../src/client/index.js';
+import { RollcallError } from '../../../src/types/errors.js';
+
+const members = ['r1', 'r2', 'r3'].map((name) => ({ name, address: `${name}:8655` }));
+const client = { members: () => Promise.resolve(members) } as unknown as Client;
+
+test('a question that every member refuses is refused, once', async () => {
+  const refusal = new RollcallError('DENIED', 'not permitted: token:web lacks "operate"');
+  await expect(askEach(client, () => Promise.reject(refusal))).rejects.toBe(refusal);
+});
+
+test('members that are silent are named beside what the others told', async () => {
+  const asked = await askEach(client, ({ member, endpoint }) =>
+    member === 'r2' || endpoint === 'r2:8655'
+      ? Promise.reject(new Error('too slow'))
+      : Promise.resolve({ member }),
+  );
+  expect(asked.answers).toHaveLength(2);
+  expect(asked.silent).toEqual(['r2 (too slow)']);
+});
+
+test('one that the member in use cannot ask is asked at its own address', async () => {
+  const old = new RollcallError('UNIMPLEMENTED', 'there is no such method here');
+  const asked = await askEach(client, ({ endpoint }) =>
+    endpoint === undefined ? Promise.reject(old) : Promise.resolve({ endpoint }),
+  );
+  expect(asked).toEqual({
+    answers: members.map(({ address }) => ({ endpoint: address })),
+    silent: [],
+  });
+});

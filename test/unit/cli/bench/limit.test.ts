@@ -1,0 +1,63 @@
+/** Goal: the resource that gave in is named, the generator itself before all others. */
+import { createHistogram } from 'node:perf_hooks';
+import { expect, test } from 'vitest';
+import {
+  type Cost,
+  costBetween,
+  describeFailed,
+  describeLimit,
+  isHeld,
+  merge,
+  type Outcome,
+  type Reading,
+} from '../../../../src/cli/bench/outcome.js';
+
+const member = { name: 'r1', role: 'leader', cores: 0.3, disk: 0.1, residentBytes: 1 };
+const costOf = (change: object, machine = 0.5): Cost => ({
+  members: [member, { ...member, name: 'r2', role: 'follower', ...change }],
+  machine,
+});
+
+test.each([
+  ['the load generator: its event loops are 97 % busy', 0.97, costOf({ cores: 1 })],
+  ['r2, the follower: its processor, 95 % of a core', 0.2, costOf({ cores: 0.95 })],
+  ['r2, the follower: its disk, 90 % of the time in fsync', 0.2, costOf({ disk: 0.9 }, 1)],
+  ['the processors of this machine, 99 % busy', 0.2, costOf({}, 0.99)],
+  ['nothing measured here is at its limit', 0.2, { members: [], machine: 0.1 }],
+])('%s', (_summary, busy, cost) => {
+  expect(describeLimit({ busy }, cost)).toMatchSnapshot();
+});
+
+test('a member that was started anew meanwhile has no cost', () => {
+  const reading = (atMs: number, cpuSeconds: number): Reading => ({
+    atMs,
+    members: [{ name: 'r1', role: 'leader', cpuSeconds, fsyncSeconds: 0, residentBytes: 5 }],
+    machine: { busy: atMs, all: 2 * atMs },
+  });
+  expect(costBetween(reading(1_000, 4), reading(3_000, 5))).toEqual({
+    members: [expect.objectContaining({ name: 'r1', cores: 0.5, disk: 0, residentBytes: 5 })],
+    machine: 0.5,
+  });
+  expect(costBetween(reading(1_000, 4), reading(3_000, 1)).members).toEqual([]);
+});
+
+function outcomeOf(ms: number, failures: [string, number][] = [], unsent = 0): Outcome {
+  const all = createHistogram();
+  for (let i = 0; i < 100; i++) all.record(ms * 1_000);
+  const latencies = new Map([['all' as const, all]]);
+  return { latencies, failures: new Map(failures), unsent, seconds: 1, busy: 0 };
+}
+
+test('a rate is held when nearly all are answered within a second', () => {
+  expect(isHeld(outcomeOf(900))).toBe(true);
+  expect(isHeld(outcomeOf(1_100))).toBe(false);
+  expect(isHeld(outcomeOf(1, [['TIMEOUT', 1]]))).toBe(true);
+  expect(isHeld(outcomeOf(1, [['TIMEOUT', 1]], 1))).toBe(false);
+});
+
+test('what threads report is one figure', () => {
+  const merged = merge([outcomeOf(10, [['TIMEOUT', 1]]), outcomeOf(30, [['TIMEOUT', 2]], 4)]);
+  expect(merged.latencies.get('all')!.count).toBe(200);
+  expect(describeFailed(merged)).toMatchInlineSnapshot(`"failed: 3 TIMEOUT, 4 not even sent"`);
+  expect(describeFailed(outcomeOf(1))).toMatchInlineSnapshot(`"none failed"`);
+});

@@ -1,0 +1,62 @@
+/** Goal: a scenario says what it means, a wrong one is refused in words, and every operation keeps its share. */
+import { describe, expect, test } from 'vitest';
+import {
+  DEFAULT_SCENARIO,
+  OPERATION_NAMES,
+  operationOf,
+  parseScenario,
+} from '../../../../src/cli/bench/scenario.js';
+import { createProgram } from '../../../../src/cli/program.js';
+
+describe('a scenario', () => {
+  test('is as the help shows it when nothing is stated', async () => {
+    let help = '';
+    const program = await createProgram(['bench']);
+    const bench = program.commands.find((command) => command.name() === 'bench')!;
+    bench.configureOutput({ writeOut: (text) => (help += text) }).outputHelp();
+    const shown = /:\n((?: {2}[^\n]*\n)*? {2}services: .*?)\n\n/s.exec(help)![1]!;
+    expect(await parseScenario(shown.replace(/^ {2}/gm, ''))).toEqual(DEFAULT_SCENARIO);
+    expect(await parseScenario('')).toEqual(DEFAULT_SCENARIO);
+  });
+
+  test('may state a part of it', async () => {
+    const stated = await parseScenario('services: 2\nmix:\n  crash: 1\n');
+    expect(stated).toEqual({ ...DEFAULT_SCENARIO, services: 2, mix: { crash: 1 } });
+  });
+
+  test.each([
+    'service: 2',
+    'services: 0',
+    'bytes: 1e9',
+    'mix: { gett: 1 }',
+    'mix: { get: -1 }',
+    'mix: { get: many }',
+    'mix: { get: 0 }',
+    'mix: 5',
+    '- 1',
+    'services: [',
+    'a: &a [1]\nb: *a',
+  ])('is refused: %s', async (text) => {
+    await expect(parseScenario(text)).rejects.toThrowErrorMatchingSnapshot();
+  });
+});
+
+test('every operation keeps its share, over any stretch', () => {
+  const mix = { get: 3, set: 1, crash: 0.1, boot: 0 };
+  for (const from of [0, 12_345, 1e6]) {
+    const drawn = Array.from({ length: 4_100 }, (_, i) => operationOf(mix, from + i));
+    const counts = OPERATION_NAMES.map((name) => drawn.filter((it) => it === name).length);
+    const expected = {
+      get: 3_000,
+      set: 1_000,
+      list: 0,
+      subscribe: 0,
+      boot: 0,
+      deploy: 0,
+      crash: 100,
+    };
+    OPERATION_NAMES.forEach((name, i) => {
+      expect(Math.abs(counts[i]! - expected[name])).toBeLessThanOrEqual(3);
+    });
+  }
+});

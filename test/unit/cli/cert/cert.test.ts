@@ -1,0 +1,171 @@
+/**
+ * Goal: `rollcall cert` makes what every TLS stack accepts, keeps keys private, and never overwrites a CA.
+ * Method: the commands as typed, in a folder of the test; their files judged by Node and by openssl.
+ */
+// The library that reads extensions needs it first.
+import 'reflect-metadata';
+import { execFileSync } from 'node:child_process';
+import { chmodSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { X509Certificate } from '@peculiar/x509';
+import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { createProgram } from '../../../../src/cli/program.js';
+import { readCredentials } from '../../../../src/trust/credentials.js';
+import { CertificateFolder } from '../../../support/credentials.js';
+import { needs } from '../../../support/needs.js';
+import { opensslMissing } from '../../../support/openssl.js';
+import { redact } from '../../../support/redact.js';
+
+const folder = new CertificateFolder();
+const dir = join(folder.path, 'certs');
+const pathOf = (name: string) => join(dir, name);
+const textOf = (name: string) => readFileSync(pathOf(name), 'utf8');
+
+/** What it prints. */
+async function cert(...line: string[]): Promise<string> {
+  let printed = '';
+  const take = (text: unknown) => {
+    printed += text;
+    return true;
+  };
+  const spies = [process.stdout, process.stderr].map((stream) =>
+    vi.spyOn(stream, 'write').mockImplementation(take),
+  );
+  const words = ['cert', ...line, ...(line[0] === 'show' ? [] : ['--dir', dir])];
+  try {
+    await (await createProgram(words)).parseAsync(words, { from: 'user' });
+  } finally {
+    for (const spy of spies) spy.mockRestore();
+  }
+  return printed;
+}
+
+/** The error message of a command that must fail, without the temporary directory. */
+const failure = (...line: string[]): Promise<string> =>
+  cert(...line).then(
+    () => expect.fail('expected a failure'),
+    ({ message }: Error) => redact(message, { dir }),
+  );
+
+beforeAll(async () => {
+  await cert('init', '--cluster', 'demo');
+  await cert('member', 'r1', '--host', 'r1.example', '--host', '10.0.0.1', '--host', 'fd00::1');
+});
+afterAll(() => folder[Symbol.dispose]());
+
+it('makes credentials that a member takes', async () => {
+  const files = { cert: pathOf('r1.crt'), key: pathOf('r1.key'), ca: pathOf('ca.crt') };
+  const member = { cluster: 'demo', member: 'r1' };
+  const { identities, endsAt } = await readCredentials(files, Date.now(), member);
+  expect(identities).toEqual([member]);
+  expect(Math.round((endsAt - Date.now()) / 86_400_000)).toBe(365);
+});
+
+it('keeps keys for their owner, in PKCS#8, which Java needs', () => {
+  expect(statSync(dir).mode & 0o777).toBe(0o700);
+  for (const name of ['ca.key', 'r1.key']) {
+    expect(statSync(pathOf(name)).mode & 0o777).toBe(0o600);
+    expect(textOf(name)).toMatch(/^-----BEGIN PRIVATE KEY-----/);
+  }
+});
+
+it('has the extensions without which some client refuses', () => {
+  const describeOne = (name: string) =>
+    new X509Certificate(textOf(name)).extensions.map(({ type, critical }) => [type, critical]);
+  const [basic, usage, own, issuer] = ['2.5.29.19', '2.5.29.15', '2.5.29.14', '2.5.29.35'];
+  const [purposes, names] = ['2.5.29.37', '2.5.29.17'];
+  expect(describeOne('ca.crt')).toEqual([
+    [basic, true],
+    [usage, true],
+    [own, false],
+  ]);
+  expect(describeOne('r1.crt')).toEqual([
+    [basic, true],
+    [usage, true],
+    [purposes, false],
+    [own, false],
+    [issuer, false],
+    [names, false],
+  ]);
+});
+
+it('passes the strict check of openssl, for both purposes and each name', (context) => {
+  needs(context, opensslMissing);
+  const verify = (...terms: string[]) =>
+    execFileSync('openssl', [
+      ...['verify', '-x509_strict', '-CAfile', pathOf('ca.crt')],
+      ...[...terms, pathOf('r1.crt')],
+    ]).toString();
+  expect(verify('-purpose', 'sslserver', '-verify_hostname', 'r1.example')).toMatch(/: OK\n$/);
+  expect(verify('-purpose', 'sslclient', '-verify_ip', 'fd00::1')).toMatch(/: OK\n$/);
+});
+
+it('overwrites nothing, and leaves nothing half done', async () => {
+  const before = ['ca.crt', 'ca.key', 'r1.crt', 'r1.key'].map(textOf);
+  expect(await failure('init')).toMatchInlineSnapshot(`"<dir>/ca.key is there already"`);
+  expect(await failure('member', 'r1')).toMatchInlineSnapshot(`"<dir>/r1.key is there already"`);
+  expect(await failure('member', 'ca', '--renew')).toMatchInlineSnapshot(
+    `"<dir>/ca.crt is not of rollcall://demo/member/ca"`,
+  );
+  expect(await failure('member', 'ca', '--renew', '--host', 'a')).toMatchInlineSnapshot(
+    `"<dir>/ca.crt is not of rollcall://demo/member/ca"`,
+  );
+  folder.write('certs/r5.crt', 'mine');
+  expect(await failure('member', 'r5')).toMatchInlineSnapshot(`"<dir>/r5.crt is there already"`);
+  expect(() => statSync(pathOf('r5.key'))).toThrow('ENOENT');
+  expect(['ca.crt', 'ca.key', 'r1.crt', 'r1.key'].map(textOf)).toEqual(before);
+});
+
+it('renews with the names that were there', async () => {
+  const before = textOf('r1.crt');
+  chmodSync(pathOf('r1.key'), 0o640);
+  await cert('member', 'r1', '--renew');
+  expect(textOf('r1.crt')).not.toBe(before);
+  expect(statSync(pathOf('r1.key')).mode & 0o777, 'whoever may read it').toBe(0o640);
+  chmodSync(pathOf('r1.key'), 0o644);
+  await cert('member', 'r1', '--renew');
+  expect(statSync(pathOf('r1.key')).mode & 0o777, 'not everybody').toBe(0o640);
+  const shown = await cert('show', pathOf('r1.crt'));
+  expect(shown.match(/^member .*/m)?.[0]).toMatchInlineSnapshot(`"member    r1 of cluster demo"`);
+  expect(shown).toMatch(/^names +DNS:localhost, .*DNS:r1\.example, IP Address:10\.0\.0\.1, /m);
+  expect(shown.match(/^problems .*/m)?.[0]).toMatchInlineSnapshot(`"problems  none"`);
+});
+
+it('makes one for all members, and never by accident', async () => {
+  const created = await cert('member', '--any', '--host', '*.rollcall.example');
+  expect(
+    redact(created, { dir, date: /[A-Z][a-z]{2} +\d+ [\d:]{8} \d{4} GMT/g }),
+  ).toMatchInlineSnapshot(`
+    "<dir>/any.crt, <dir>/any.key: each member of cluster demo, until <date>
+    "
+  `);
+  expect(await cert('show', pathOf('any.crt'))).toMatch(/^member +any\b.*\bdemo$/m);
+  await expect(cert('member', 'any')).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[UsageError: "any" stands for every member]`,
+  );
+  await expect(cert('member')).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[UsageError: one member, or all of them?]`,
+  );
+  await expect(cert('member', 'r1', '--any')).rejects.toThrowErrorMatchingInlineSnapshot(
+    `[UsageError: one member, or all of them?]`,
+  );
+});
+
+it.each([
+  [['member', 'r 2']],
+  [['init', '--cluster', 'a..b']],
+  [['member', 'r2', '--host', 'münchen.example']],
+  [['member', 'r2', '--host', 'r2.']],
+  [['member', 'r2', '--days', '0']],
+  [['member', 'r2', '--days', '99999']],
+  [['show', 'package.json']],
+])('%j is refused', async (line) => {
+  expect(await failure(...line)).toMatchSnapshot();
+});
+
+it('outlives its CA in no case', async () => {
+  await cert('member', 'r3', '--days', '36500');
+  expect(new X509Certificate(textOf('r3.crt')).notAfter).toEqual(
+    new X509Certificate(textOf('ca.crt')).notAfter,
+  );
+});

@@ -1,0 +1,57 @@
+/** Goal: a command goes to the cluster that its line names, and shows it no credentials of another. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { writeContexts } from '../../../src/cli/contexts.js';
+import { createProgram } from '../../../src/cli/program.js';
+
+const SHOWN = ['ROLLCALL_ENDPOINTS', 'ROLLCALL_TOKEN', 'ROLLCALL_TOKEN_FILE'] as const;
+let folder: string;
+
+beforeEach(async () => {
+  folder = mkdtempSync(join(tmpdir(), 'rollcall-contexts-'));
+  vi.stubEnv('XDG_CONFIG_HOME', folder);
+  vi.stubEnv('ROLLCALL_CONTEXT', '');
+  vi.stubEnv('ROLLCALL_ENDPOINTS', 'dev:1');
+  vi.stubEnv('ROLLCALL_TOKEN', 'of-dev');
+  vi.stubEnv('ROLLCALL_TOKEN_FILE', '');
+  vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  await writeContexts({ prod: { ROLLCALL_ENDPOINTS: 'prod:1', ROLLCALL_TOKEN: 'of-prod' } });
+});
+
+afterEach(() => {
+  vi.restoreAllMocks();
+  vi.unstubAllEnvs();
+  rmSync(folder, { recursive: true });
+});
+
+/** What clients of that command would find. */
+async function after(...flags: string[]): Promise<readonly (string | undefined)[]> {
+  const line = [...flags, 'completion', 'bash'];
+  await (await createProgram(line)).parseAsync(line, { from: 'user' });
+  return SHOWN.map((name) => process.env[name]);
+}
+
+test('a context named by a flag takes the place of what the environment says', async () => {
+  expect(await after('--context', 'prod')).toEqual(['prod:1', 'of-prod', '']);
+});
+
+test('a context named by the environment leaves what stands beside it', async () => {
+  vi.stubEnv('ROLLCALL_CONTEXT', 'prod');
+  expect(await after()).toEqual(['dev:1', 'of-dev', '']);
+});
+
+test('the token of a flag is shown, whatever else there is', async () => {
+  expect(await after('--token-file', '/t')).toEqual(['dev:1', '', '/t']);
+  expect(await after('--context', 'prod', '--token-file', '/t')).toEqual(['prod:1', '', '/t']);
+});
+
+test('a context names a namespace too, and a flag another one', async () => {
+  vi.stubEnv('ROLLCALL_NAMESPACE', '');
+  await writeContexts({ stage: { ROLLCALL_ENDPOINTS: 'prod:1', ROLLCALL_NAMESPACE: 'staging' } });
+  await after('--context', 'stage');
+  expect(process.env.ROLLCALL_NAMESPACE).toBe('staging');
+  await after('--context', 'stage', '--namespace', 'default');
+  expect(process.env.ROLLCALL_NAMESPACE).toBe('default');
+});

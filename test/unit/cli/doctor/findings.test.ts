@@ -1,0 +1,236 @@
+/** Goal: a cluster that is well gives no findings, and each sickness is named with its member and with what helps. */
+import { describe, expect, it } from 'vitest';
+import {
+  type ClusterFacts,
+  findAll,
+  type MemberFacts,
+  reportLines,
+} from '../../../../src/cli/doctor/report.js';
+import type { Examination } from '../../../../src/client/index.js';
+import { summary } from '../../../support/summary.js';
+
+const GIB = 1024 ** 3;
+const NOW = Date.parse('2026-12-22T12:00:00Z');
+
+const WELL: Examination = {
+  runtime: 'Node.js 24.0.0',
+  system: 'Linux 6.1 x64',
+  files: { open: 100, max: 65_536, connectionsMax: 20_000 },
+  memory: {
+    residentBytes: GIB / 4,
+    limitBytes: 4 * GIB,
+    heapBytes: GIB / 8,
+    heapMaxBytes: 2 * GIB,
+    swappedBytes: 0,
+  },
+  load: { average: 0.5, processors: 2, heldUpMs: 3 },
+  disk: { freeBytes: 50 * GIB, totalBytes: 100 * GIB, writesMs: [0.3, 0.4, 0.9], problem: '' },
+  ways: [],
+  certificateProblem: '',
+};
+
+type Change = { readonly [Part in keyof Examination]?: Partial<Examination[Part]> | string };
+
+/** r1 leads; `change` is of what it says of its machine, `view` of what it says of itself; null: nobody hears of it. */
+function member(name: string, change: Change = {}, view: object | null = {}): MemberFacts {
+  const examination = Object.fromEntries(
+    Object.entries(WELL).map(([part, value]) => {
+      const other = change[part as keyof Examination];
+      const isPart = typeof other === 'object' && !Array.isArray(other);
+      return [part, isPart ? { ...(value as object), ...other } : (other ?? value)];
+    }),
+  ) as unknown as Examination;
+  const peers = { peerAddress: `${name}:8656`, configuredAddress: `${name}:8656` };
+  const builds = { version: '0.1.0', knownVersion: 8 };
+  const shown = { name, leader: 'r1', hasQuorum: true, certificateEndsAt: 0, ...builds, ...view };
+  return {
+    member: {
+      ...{ name, role: view === null ? 'unreachable' : 'follower', voter: true },
+      ...{ ...peers, ...builds },
+    },
+    heardBy: 'r1',
+    fromHere: view === null ? 'no answer' : 'yes',
+    view: view === null ? undefined : shown,
+    examination: view === null ? undefined : examination,
+    unexamined: view === null ? 'r1 does not hear it' : '',
+    clock: view === null ? undefined : { aheadMs: 2, withinMs: 1 },
+  } as unknown as MemberFacts;
+}
+
+function facts(third: MemberFacts, more: Partial<ClusterFacts> = {}): ClusterFacts {
+  const members = [member('r1'), member('r2'), third];
+  const status = { ...members[0]!.view!, clusterVersion: 8, autoUpgrade: false, votersWanted: 3 };
+  return { status, members, short: [], now: NOW, ...more };
+}
+
+/** "level check who: what", and the remedies. */
+function found(...given: Parameters<typeof facts>) {
+  const all = findAll(facts(...given));
+  return {
+    lines: all.map(({ level, check, who, what }) => `${level} ${check} ${who}: ${what}`),
+    remedies: all.map(({ remedy }) => remedy),
+  };
+}
+
+it('finds nothing where all is well, and says what it looked at', () => {
+  const well = facts(member('r3'));
+  expect(findAll(well)).toEqual([]);
+  expect(reportLines(well, [], (text) => text)).toMatchInlineSnapshot(`
+    [
+      "ok       quorum, members, services, ports, disk, files, memory, load, clocks, versions, certificates, access",
+      "3 members examined: 0 findings",
+    ]
+  `);
+});
+
+describe('of r3 it finds', () => {
+  const way = { member: 'r2', address: 'r2:8656', ms: 1, problem: 'ECONNREFUSED' };
+  const day = 86_400_000;
+  const rows: [string, MemberFacts][] = [
+    ['a slow disk', member('r3', { disk: { writesMs: [18, 22, 60] } })],
+    [
+      'a disk that stalls',
+      member('r3', { disk: { writesMs: [900], problem: '7 of 8 writes did not end' } }),
+    ],
+    ['a disk that is nearly full', member('r3', { disk: { freeBytes: 2 * GIB } })],
+    ['few files', member('r3', { files: { max: 1_024, connectionsMax: 512 } })],
+    ['files that are nearly all open', member('r3', { files: { open: 60_000 } })],
+    ['little memory', member('r3', { memory: { residentBytes: 3.5 * GIB } })],
+    ['a heap that is nearly full', member('r3', { memory: { heapBytes: 1.9 * GIB } })],
+    ['memory on disk', member('r3', { memory: { swappedBytes: GIB } })],
+    ['a machine with too much to do', member('r3', { load: { average: 9 } })],
+    ['a loop that is held up', member('r3', { load: { heldUpMs: 400 } })],
+    ['a closed port between members', member('r3', { ways: [{ ...way, port: 'peer' }] as never })],
+    ['a closed port of clients', member('r3', { ways: [{ ...way, port: 'client' }] as never })],
+    ['a clock that is off', { ...member('r3'), clock: { aheadMs: -60_000, withinMs: 2 } }],
+    ['an old build', member('r3', {}, { version: '0.0.9' })],
+    ['a certificate that ends', member('r3', {}, { certificateEndsAt: NOW + 3 * day })],
+    ['a certificate that has ended', member('r3', {}, { certificateEndsAt: NOW - day })],
+    [
+      'new certificate files that cannot be used',
+      member('r3', { certificateProblem: 'the key does not fit' }),
+    ],
+    [
+      'a machine that was not examined',
+      { ...member('r3'), examination: undefined, unexamined: 'not permitted' },
+    ],
+  ];
+
+  it.each(rows)('%s', (_, third) => {
+    const { lines, remedies } = found(third);
+    expect(lines).toHaveLength(1);
+    expect({ line: lines[0], remedy: remedies[0] }).toMatchSnapshot();
+  });
+});
+
+it('machines that it may not examine are one finding, and nothing of them is said to be well', () => {
+  const refused = { examination: undefined, unexamined: 'not permitted' };
+  const members = ['r1', 'r2', 'r3'].map((name) => ({ ...member(name), ...refused }));
+  const all = { ...facts(members[2]!), members };
+  const findings = findAll(all);
+  expect(findings.map(({ who, what }) => `${who}: ${what}`)).toMatchInlineSnapshot(`
+    [
+      ": no machine was examined: not permitted",
+    ]
+  `);
+  expect(reportLines(all, findings, (text) => text).slice(-2)).toMatchInlineSnapshot(`
+    [
+      "ok       quorum, services, clocks, versions, certificates, access",
+      "0 of 3 members examined, without r1, r2, r3: 1 finding",
+    ]
+  `);
+});
+
+it('a member that strangers may join through is found once rules keep clients out', () => {
+  const third = member('r3', {}, { accessMode: 'enforce' });
+  const of = (peerProof: string, accessMode: string) => {
+    const members = [member('r1'), member('r2'), third].map((one) => ({
+      ...one,
+      member: { ...one.member, peerProof: one === third ? peerProof : 'required' },
+    }));
+    const { status } = facts(third);
+    return findAll({ ...facts(third), status: { ...status, accessMode }, members });
+  };
+  expect(of('required', 'enforce')).toEqual([]);
+  expect(of('none', 'open')).toEqual([]);
+  for (const proof of ['none', 'accepted'])
+    expect(of(proof, 'enforce')).toMatchObject([{ check: 'access', level: 'warning', who: 'r3' }]);
+});
+
+it('a dead member is broken, and what it does to the quorum comes beside it', () => {
+  const { lines, remedies } = found(member('r3', {}, null));
+  expect(lines).toMatchInlineSnapshot(`
+    [
+      "broken members r3: does not answer r1",
+      "warning quorum : one more loss stops writes",
+    ]
+  `);
+  expect(remedies[0]).toMatchInlineSnapshot(
+    `"restart it, also when its process still runs, or see its log; if its disk is lost, start it on an empty directory with --join"`,
+  );
+});
+
+it('a member that others hear and that was not examined is no dead one, and nothing of it is said to be well', () => {
+  const third = member('r3', {}, null);
+  const heard = { ...third, member: { ...third.member, role: 'follower' } };
+  const { lines, remedies } = found(heard);
+  expect(lines).toMatchInlineSnapshot(`
+    [
+      "warning members r3: its machine was not examined: r1 does not hear it",
+    ]
+  `);
+  expect(remedies[0]).toMatchInlineSnapshot(
+    `"ask again; if that does not help, upgrade it if it is older than this command, or ask with a role that may operate"`,
+  );
+  expect(
+    reportLines(facts(heard), findAll(facts(heard)), (text) => text).slice(-3),
+  ).toMatchInlineSnapshot(`
+    [
+      "ok       quorum, services, versions, access",
+      "ok       of r1, r2: ports, disk, files, memory, load, clocks, certificates",
+      "2 of 3 members examined, without r3: 1 finding",
+    ]
+  `);
+});
+
+it('without a leader nobody is blamed for following none, and nothing is said to be well that was not looked at', () => {
+  const alone = member('r1', {}, { leader: undefined, hasQuorum: false });
+  const gone = ['r2', 'r3'].map((name) => member(name, {}, null));
+  const status = { ...alone.view!, clusterVersion: 8, autoUpgrade: false, votersWanted: 3 };
+  const lost: ClusterFacts = { status, members: [alone, ...gone], short: undefined, now: NOW };
+  const findings = findAll(lost);
+  expect(findings.map(({ check, who }) => `${check} ${who}`)).toEqual([
+    'quorum ',
+    'members r2',
+    'members r3',
+  ]);
+  expect(reportLines(lost, findings, (text) => text).join()).not.toContain('services');
+});
+
+it('a clock is not blamed for what the others took to answer', () => {
+  const late = (name: string) => ({ ...member(name), clock: { aheadMs: 600, withinMs: 700 } });
+  const third = { ...member('r3'), clock: { aheadMs: 0, withinMs: 1 } };
+  expect(findAll({ ...facts(third), members: [late('r1'), late('r2'), third] })).toEqual([]);
+});
+
+it('a service without anybody is broken, one that is short is a warning', () => {
+  const of = (service: string, up: number) => summary({ service, expected: 10, up });
+  const { lines } = found(member('r3'), { short: [of('web', 1), of('api', 0)] });
+  expect(lines).toMatchInlineSnapshot(`
+    [
+      "broken services api: 0 of 10 UP",
+      "warning services web: 1 of 10 UP",
+    ]
+  `);
+});
+
+it('a service with suspects is named, and what to do about them', () => {
+  const web = summary({ service: 'web', expected: 0, up: 6, suspect: 4 });
+  const { lines, remedies } = found(member('r3'), { short: [web] });
+  expect(lines).toMatchInlineSnapshot(`
+    [
+      "warning services web: 6 UP, 4 SUSPECT",
+    ]
+  `);
+  expect(remedies[0]).toContain('rollcall deregister web --suspects');
+});

@@ -1,0 +1,43 @@
+import { describe, expect, it } from 'vitest';
+import { parseDuration } from '../../../src/types/duration.js';
+import { describeDuration } from '../../../src/words/sizes.js';
+
+describe('durations', () => {
+  it.each([
+    ['500ms', 500, 'milliseconds'],
+    ['10s', 10_000, 'seconds'],
+    ['2m', 120_000, 'minutes'],
+    ['1h', 3_600_000, 'hours'],
+    ['2d3h', 183_600_000, 'days, as they are shown'],
+    ['1m30s', 90_000, 'sums'],
+    ['0.5s', 500, 'fractions'],
+    ['0', 0, 'zero'],
+    ['5', 5_000, 'a number alone is seconds'],
+    ['0.5', 500, 'and so is a part of one'],
+  ])('reads %s as %i ms (%s)', (text, ms) => {
+    expect(parseDuration(text)).toBe(ms);
+  });
+
+  it.each([
+    ['5x', 'no such unit'],
+    ['', 'nothing'],
+    ['-1s', 'time runs forward'],
+    ['1w', 'weeks are counted in days'],
+    ['10 s', 'no spaces'],
+    ['1e3s', 'no exponents'],
+    ['99999999999999999999h', 'beyond safe integers'],
+  ])('refuses %s (%s)', (text) => {
+    expect(parseDuration(text)).toBeUndefined();
+  });
+
+  it.each([
+    [850, '850ms'],
+    [12_400, '12s'],
+    [200_000, '3m20s'],
+    [120_000, '2m'],
+    [18_240_000, '5h4m'],
+    [183_600_000, '2d3h'],
+  ])('shows %i ms by its two largest units as %s', (ms, text) => {
+    expect(describeDuration(ms)).toBe(text);
+  });
+});

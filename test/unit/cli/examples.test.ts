@@ -1,0 +1,54 @@
+/** Every `rollcall` line of the documents names commands, options and arguments that there are. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { checkHelpLine } from '../../../src/cli/help-line.js';
+import { createProgram } from '../../../src/cli/program.js';
+
+const ROOT = new URL('../../../', import.meta.url);
+const PAGES = [
+  'README.md',
+  ...readdirSync(new URL('docs', ROOT))
+    .filter((name) => name.endsWith('.md'))
+    .map((name) => `docs/${name}`),
+];
+const program = await createProgram([]);
+
+/** In blocks of code, at the beginning of a command; up to where the shell goes on with something else. */
+function linesOf(page: string): string[] {
+  const text = readFileSync(new URL(page, ROOT), 'utf8').replace(/\\\n\s*/g, ' ');
+  const blocks = [...text.matchAll(/^```(?:sh|text|console)\n([\s\S]*?)^```$/gm)];
+  return blocks.flatMap(([, block]) =>
+    [...block!.matchAll(/^\s*(?:\$ )?(?:npx )?rollcall ([a-z-].*)$/gm)].map(([, line]) => line!),
+  );
+}
+
+function wordsOf(line: string): string[] {
+  const words = line.match(/(?:'[^']*'|"[^"]*"|[^\s'"])+/g) ?? [];
+  const end = words.findIndex((word) => /^(?:#|\||&&|;|>|<|2>|>\/)/.test(word));
+  const own = end < 0 ? words : words.slice(0, end);
+  return own.map((word) => word.replace(/["']/g, ''));
+}
+
+test.each(PAGES)('the commands of %s can be typed as they stand', (page) => {
+  const wrong = linesOf(page).flatMap((line) => {
+    try {
+      checkHelpLine(program, wordsOf(line));
+      return [];
+    } catch (error) {
+      return [`${line}: ${(error as Error).message}`];
+    }
+  });
+  expect(wrong).toEqual([]);
+});
+
+test('nobody is told to be insecure beside certificates, which make that needless', () => {
+  const files = ['cluster/systemd/member.env', 'cluster/kubernetes/base/members.yaml'];
+  const given = files.map((file) => readFileSync(new URL(file, ROOT), 'utf8'));
+  const secured = [...PAGES.flatMap(linesOf), ...given].filter((text) => /tls[-_]/i.test(text));
+  expect(secured.length).toBeGreaterThan(files.length);
+  expect(secured.filter((text) => /insecure/i.test(text))).toEqual([]);
+});
+
+test('there are some', () => {
+  expect(PAGES.flatMap(linesOf).length).toBeGreaterThan(100);
+});

@@ -1,0 +1,30 @@
+/** Goal: a service with one survivor of ten is shown as what it is, wherever operators look. */
+import { expect, it } from 'vitest';
+import { countUp } from '../../../src/cli/picture.js';
+import { describeShort } from '../../../src/cli/top/columns.js';
+import { describeStates, describeUp } from '../../../src/words/expected.js';
+import { instance } from '../../support/instance.js';
+import { summary } from '../../support/summary.js';
+
+const web = summary({ instances: 3, expected: 10, up: 1, draining: 2 });
+
+it('only instances that are UP and vouched for count', () => {
+  const states = [{}, { state: 'DOWN' }, { state: 'DRAINING' }, { suspect: true }] as const;
+  expect(countUp(states.map((state) => instance(state)))).toBe(1);
+});
+
+it('a service says how its instances are, and how many there are to be where somebody has said so', () => {
+  expect(describeUp(web)).toMatchInlineSnapshot(`"1 of 10 UP"`);
+  expect(describeStates(web)).toMatchInlineSnapshot(`"1 of 10 UP, 2 DRAINING"`);
+  expect(describeStates(summary({ up: 3, suspect: 1 }))).toMatchInlineSnapshot(`"3 UP, 1 SUSPECT"`);
+});
+
+it('the first few short services are named, and the rest is counted', () => {
+  const many = Array.from({ length: 7 }, (_, i) => ({ ...web, service: `s${i}` }));
+  expect(describeShort(many)).toMatchInlineSnapshot(
+    `"s0: 1 of 10 UP; s1: 1 of 10 UP; s2: 1 of 10 UP; s3: 1 of 10 UP; s4: 1 of 10 UP; and 2 more services"`,
+  );
+  expect(describeShort(many.slice(1))).toMatchInlineSnapshot(
+    `"s1: 1 of 10 UP; s2: 1 of 10 UP; s3: 1 of 10 UP; s4: 1 of 10 UP; s5: 1 of 10 UP; and 1 more service"`,
+  );
+});

@@ -1,0 +1,43 @@
+/** Goal: scripts and runbooks that hold an old name of a command go on, and nobody else meets it. */
+import { execFileSync } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { expect, it } from 'vitest';
+import { byPresentNames, checkHelpLine } from '../../../src/cli/help-line.js';
+import { createProgram } from '../../../src/cli/program.js';
+
+const program = await createProgram([]);
+const shown = program.commands.map((command) => command.name());
+
+it.each([
+  ['member remove r2 --dry-run', 'members remove r2 --dry-run'],
+  ['--endpoints member:1 member lead r2', '--endpoints member:1 members lead r2'],
+  ['session show 0x14c -o json', 'sessions show 0x14c -o json'],
+  ['service set web --expect 3', 'services set web --expect 3'],
+  ['callers web --limit 3', 'services callers web --limit 3'],
+  ['audit --limit 3', 'events audit --limit 3'],
+  ['slow --since 1h', 'events slow --since 1h'],
+  ['export /config', 'tree export /config'],
+  ['import - --to /copy', 'tree import - --to /copy'],
+  ['demo --for 1s', 'dev --demo --for 1s'],
+])('`%s` is `%s`, which there is, and is listed no more', (old, present) => {
+  const line = byPresentNames(old.split(' '));
+  expect(line.join(' ')).toBe(present);
+  expect(() => checkHelpLine(program, line)).not.toThrow();
+  expect(shown).not.toContain(old.replace(/^--endpoints \S+ /, '').split(' ')[0]);
+});
+
+it.each(['register member -- audit', 'tree ls /service', '', '--help', 'constructor'])(
+  '`%s` stays as it is: only the command itself had another name',
+  (line) => {
+    expect(byPresentNames(line.split(' ')).join(' ')).toBe(line);
+  },
+);
+
+const main = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url));
+const run = (...line: string[]) =>
+  execFileSync(process.execPath, [main, ...line], { encoding: 'utf8' });
+
+it('help and Tab know an old name', () => {
+  expect(run('member', 'lead', '--help')).toContain('rollcall members lead');
+  expect(run('__complete', '--', 'service', 's')).toMatch(/^set\t.*\nshow\t|^show\t.*\nset\t/);
+});

@@ -1,0 +1,51 @@
+/** Who asks for help of something that does not exist is told so, with what was meant; everybody else gets help. */
+import { describe, expect, it } from 'vitest';
+import { checkHelpLine, plainHelp } from '../../../src/cli/help-line.js';
+import { createProgram } from '../../../src/cli/program.js';
+
+const program = await createProgram([]);
+const check = (line: string) => () => checkHelpLine(program, plainHelp(line.split(' ')));
+
+describe('help', () => {
+  it.each([
+    'lokc --help',
+    '--help lokc',
+    'help lokc',
+    '--endpoints a:1 statsu -h',
+    'tree lss --help',
+    'help bench lod',
+    'members remov --help',
+    'status --outptu json --help',
+    'status more --help',
+  ])('of `%s` is refused', (line) => {
+    expect(check(line)).toThrowErrorMatchingSnapshot();
+  });
+
+  it.each([
+    '--help',
+    'help',
+    '--help --all',
+    'help tree ls',
+    'status -o json --help',
+    'call web /x --timeout=5 --help',
+    'call web -X POST --help',
+    'watch web --exec -- ls --what --help',
+    'drain web/a web/b web/c --help',
+    'tree set /a b --version 3 --help',
+    'members -o json --help',
+    'events --since 1h --help',
+  ])('of `%s` is given', (line) => {
+    expect(check(line)).not.toThrow();
+  });
+
+  it('shows the commands of most days and six options of each, and where the others are', async () => {
+    const first = program.helpInformation();
+    for (const name of ['register', 'split', 'rollout']) expect(first).toContain(`  ${name} `);
+    expect(first).not.toContain('deregister [options]');
+    expect(first).toMatch(/\d+ .*\d+ .*rollcall --help --all/);
+    const register = program.commands.find((each) => each.name() === 'register')!;
+    expect(register.helpInformation()).toMatch(/\d+ .*rollcall register --help --all/);
+    const whole = await createProgram(['--help', '--all']);
+    expect(whole.helpInformation()).toContain('deregister [options]');
+  });
+});

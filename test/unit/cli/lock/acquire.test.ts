@@ -1,0 +1,50 @@
+/** Goal: a cluster that says nothing keeps nobody for longer than was asked for. Method: a client without answers, virtual time. */
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { acquire } from '../../../../src/cli/commands/lock.js';
+import type { CallOptions, Client } from '../../../../src/client/index.js';
+import { RollcallError } from '../../../../src/types/errors.js';
+
+beforeEach(() => void vi.useFakeTimers());
+afterEach(() => void vi.useRealTimers());
+
+/** Each call fails when its time is over. */
+const late = ({ timeoutMs = 5_000 }: CallOptions): Promise<never> =>
+  new Promise((_, reject) =>
+    setTimeout(() => reject(new RollcallError('TIMEOUT', 'no answer')), timeoutMs),
+  );
+const silent = {
+  lock: () => ({ acquire: late }),
+  election: () => ({ leader: late }),
+} as unknown as Client;
+
+it.each([
+  [5_000, 5_000],
+  // Time enough for one answer.
+  [1_000, 2_500],
+])('--timeout of %i ms ends after %i ms', async (timeout, ends) => {
+  const flags = { timeout, conflictExitCode: 1 };
+  const since = performance.now();
+  const ended = acquire(silent, { path: '/locks/nightly', flags }).catch((error) => {
+    return { code: error.code, afterMs: Math.round(performance.now() - since) };
+  });
+  await vi.advanceTimersByTimeAsync(10_000);
+  expect(await ended).toEqual({ code: 'TIMEOUT', afterMs: ends });
+});
+
+it('-n does not wait for a deadline once no member has had a quorum for as long as an election takes', async () => {
+  const members = async () => [{ name: 'r1', address: 'h:1' }];
+  const status = async () => ({ hasQuorum: false });
+  const cluster = { ...silent, members, status } as unknown as Client;
+  const flags = { nonblock: true, conflictExitCode: 1 } as const;
+  const since = performance.now();
+  const signal = ({ signal }: CallOptions) =>
+    new Promise<never>((_, reject) =>
+      signal?.addEventListener('abort', () => reject(new RollcallError('ABORTED', 'told to'))),
+    );
+  Object.assign(cluster, { lock: () => ({ acquire: signal }) });
+  const ended = acquire(cluster, { path: '/locks/nightly', flags }).catch((error) => {
+    return { code: error.code, afterMs: Math.round(performance.now() - since) };
+  });
+  await vi.advanceTimersByTimeAsync(10_000);
+  expect(await ended).toEqual({ code: 'NO_QUORUM', afterMs: 1_500 });
+});

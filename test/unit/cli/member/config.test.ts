@@ -1,0 +1,256 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { splitAddress } from '../../../../src/cli/member/config/founders.js';
+import { flagOf, parseSettings } from '../../../../src/cli/member/config/settings.js';
+import { readJoinSecret } from '../../../../src/cli/member/config/trust.js';
+import { readyLine } from '../../../../src/cli/member/run.js';
+import { mentioning } from '../../../support/errors.js';
+
+const FOUNDERS = 'r1=10.0.0.1:8656,r2=10.0.0.2:8756,r3=[fd00::3]:8656';
+type Values = Readonly<Record<string, unknown>>;
+const VALUES: Values = { name: 'r2', data: 'data/r2', 'initial-members': FOUNDERS };
+
+function parse(values: Values) {
+  const all = Object.entries({ ...VALUES, ...values }).filter(([, value]) => value !== undefined);
+  return parseSettings(
+    Object.fromEntries(all.map(([name, value]) => [name, { value, label: flagOf(name) }])),
+  );
+}
+
+function problemsOf(values: Values): readonly string[] {
+  const parsed = parse(values);
+  return parsed.ok ? [] : parsed.problems;
+}
+
+function optionsOf(values: Values) {
+  const parsed = parse(values);
+  if (!parsed.ok) throw new Error(parsed.problems.join());
+  return parsed.options;
+}
+
+/** Where each door listens, and the address that others are told. */
+function placesOf(values: Values) {
+  const { doors } = optionsOf(values);
+  return Object.fromEntries(
+    Object.values(doors).map(({ name, listen, address }) => [name, [listen, address]]),
+  );
+}
+
+test('a member listens on loopback, on its own peer port, and on the documented ports', () => {
+  const { doors, ...options } = optionsOf({});
+  expect(options).toEqual({
+    name: 'r2',
+    cluster: 'rollcall',
+    dataDir: resolve('data/r2'),
+    initialMembers: [
+      { name: 'r1', peerAddress: '10.0.0.1:8656' },
+      { name: 'r2', peerAddress: '10.0.0.2:8756' },
+      { name: 'r3', peerAddress: '[fd00::3]:8656' },
+    ],
+    exposed: [],
+    trust: { joinSecret: undefined, tls: undefined },
+    isMetricsOpen: false,
+    maxConnections: 20_000,
+    logLevel: 'info',
+  });
+  expect(Object.values(doors).map(({ name, listen }) => `${name} ${listen}`)).toEqual([
+    'client 127.0.0.1:8655',
+    'peer 127.0.0.1:8756',
+    'http 127.0.0.1:8657',
+  ]);
+});
+
+test('ZooKeeper’s clients are let in when somebody says so, and only then', () => {
+  const listenOf = (values: Values) => optionsOf(values).doors.zookeeper?.listen;
+  expect(listenOf({})).toBeUndefined();
+  expect(listenOf({ zookeeper: true })).toBe('127.0.0.1:2181');
+  const other = { zookeeper: true, 'zookeeper-port': 2281 };
+  expect(listenOf(other)).toBe('127.0.0.1:2281');
+  expect(listenOf({ ...other, zookeeper: false })).toBeUndefined();
+  expect(problemsOf({ 'zookeeper-port': 2281 })).toMatchInlineSnapshot(`
+    [
+      "--zookeeper-port needs --zookeeper: nothing would listen there",
+    ]
+  `);
+  expect(optionsOf({ zookeeper: true, 'zookeeper-namespace': 'x' }).doors.zookeeper).toMatchObject({
+    choices: { namespace: 'x' },
+  });
+  expect(problemsOf({ 'zookeeper-namespace': 'x' })).toMatchInlineSnapshot(`
+    [
+      "--zookeeper-namespace needs --zookeeper: nothing would listen there",
+    ]
+  `);
+  const patient = { zookeeper: true, 'zookeeper-max-session-timeout': '2m' };
+  expect(optionsOf(patient).doors.zookeeper).toMatchObject({
+    choices: { 'max-session-timeout': '2m' },
+  });
+  expect(problemsOf({ ...patient, 'zookeeper-max-session-timeout': '1s' })).toMatchInlineSnapshot(`
+    [
+      "--zookeeper-max-session-timeout must be a duration from 2s to 10m, not "1s"",
+    ]
+  `);
+  expect(problemsOf({ zookeeper: true, 'zookeeper-port': 8655 })).toMatchInlineSnapshot(`
+    [
+      "--client-port and --zookeeper-port must differ: both are 8655",
+    ]
+  `);
+});
+
+test('listening on every address, it tells clients the one that the members use', () => {
+  const everywhere = { listen: '0.0.0.0', insecure: true };
+  expect(placesOf(everywhere)).toEqual({
+    client: ['0.0.0.0:8655', '10.0.0.2:8655'],
+    peer: ['0.0.0.0:8756', '10.0.0.2:8756'],
+    http: ['0.0.0.0:8657', '10.0.0.2:8657'],
+  });
+  expect(optionsOf(everywhere).exposed).toEqual(['client', 'peer', 'http']);
+  expect(readyLine(optionsOf({ ...everywhere, zookeeper: true }))).toBe(
+    'ready  r2  client 10.0.0.2:8655  peer 10.0.0.2:8756  http 10.0.0.2:8657  zookeeper 10.0.0.2:2181',
+  );
+  for (const listen of ['::', '::0', '0:0:0:0:0:0:0:0', '::ffff:0.0.0.0']) {
+    const { client } = placesOf({ name: 'r3', listen, insecure: true });
+    expect(client).toEqual([`[${listen}]:8655`, '[fd00::3]:8655']);
+  }
+});
+
+test('one that joins needs no founders, and is looked for where it listens', () => {
+  const joins = { 'initial-members': undefined, join: 'r1:8656, r3:8656' };
+  const there = { ...joins, listen: '10.0.0.2', insecure: true };
+  expect(optionsOf(there).joinVia).toEqual(['r1:8656', 'r3:8656']);
+  expect(placesOf(there).peer).toEqual(['10.0.0.2:8656', '10.0.0.2:8656']);
+  expect(problemsOf({ ...there, listen: '0.0.0.0' })[0]).toMatchInlineSnapshot(
+    `"--listen 0.0.0.0 is not an address that other members can reach: add --advertise with one that is"`,
+  );
+  expect(problemsOf({ ...joins, join: 'r1' })[0]).toMatchInlineSnapshot(
+    `"--join must be peer addresses of members, HOST:PORT,HOST:PORT, not "r1""`,
+  );
+});
+
+test('with both lists the founders are founders, and everybody else joins', () => {
+  const both = { join: '10.0.0.1:8656,10.0.0.2:8756', listen: '10.0.0.4', insecure: true };
+  const founder = optionsOf(both);
+  expect(founder.initialMembers).toHaveLength(3);
+  expect(founder.joinVia).toEqual(['10.0.0.1:8656']);
+  const other = optionsOf({ ...both, name: 'r4' });
+  expect(other.initialMembers).toEqual([]);
+  expect(other.doors.peer!.address).toBe('10.0.0.4:8656');
+  expect(other.joinVia).toHaveLength(2);
+  const itself = problemsOf({ ...both, name: 'r4', join: '10.0.0.4:8656' });
+  expect(itself).toMatchInlineSnapshot(`
+    [
+      "--join names 10.0.0.4:8656 alone, which is this member itself",
+    ]
+  `);
+});
+
+test('listening beyond the machine without protection needs the operator’s word', () => {
+  expect(problemsOf({ listen: '10.0.0.2' })).toMatchInlineSnapshot(`
+    [
+      "--listen 10.0.0.2 can be reached from other machines, and these ports accept anybody: client 8655, peer 8756, http 8657; add --insecure if the network keeps strangers away",
+    ]
+  `);
+  const guarded = { listen: '10.0.0.2', 'join-secret-file': 'secret' };
+  expect(problemsOf(guarded)[0]).toMatchInlineSnapshot(
+    `"--listen 10.0.0.2 can be reached from other machines, and these ports accept anybody: client 8655, http 8657; add --insecure if the network keeps strangers away"`,
+  );
+  expect(optionsOf({ ...guarded, insecure: true }).exposed).toEqual(['client', 'http']);
+  const shown = { ...guarded, 'join-secret-mode': 'accept' };
+  expect(problemsOf(shown)[0]).toMatchInlineSnapshot(
+    `"--listen 10.0.0.2 can be reached from other machines, and these ports accept anybody: client 8655, peer 8756, http 8657; add --insecure if the network keeps strangers away"`,
+  );
+  expect(problemsOf({ 'join-secret-mode': 'accept' })).toMatchInlineSnapshot(`
+    [
+      "--join-secret-mode needs --join-secret-file as well",
+    ]
+  `);
+  const tls = { 'tls-cert': 'r2.crt', 'tls-key': 'r2.key', 'tls-ca': 'ca.crt', insecure: true };
+  expect(optionsOf({ ...tls, listen: '::' }).exposed).toEqual([]);
+  expect(optionsOf({ ...tls, listen: '::', tls: 'prefer' }).exposed).toContain('peer');
+  expect(problemsOf({ tls: 'prefer', 'tls-ca': 'ca.crt' })).toMatchInlineSnapshot(`
+    [
+      "--tls-ca needs --tls-cert and --tls-key as well",
+    ]
+  `);
+  for (const listen of ['127.0.0.1', '127.1.2.3', '::1', 'localhost']) {
+    expect(problemsOf({ listen })).toEqual([]);
+  }
+});
+
+test('a folder of certificates stands for the three files, unless one of them is named', () => {
+  const trust = (more: object) => optionsOf({ 'tls-dir': 'certs', ...more }).trust.tls;
+  const files = { cert: 'certs/r2.crt', key: 'certs/r2.key', ca: 'certs/ca.crt' };
+  expect(trust({})).toEqual({ files, mode: 'require' });
+  expect(trust({ 'tls-ca': 'both.crt', tls: 'prefer' })).toEqual({
+    files: { ...files, ca: 'both.crt' },
+    mode: 'prefer',
+  });
+});
+
+test('a join secret is read from its file, and what is none is named without being shown', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'rollcall-secret-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const joinSecretFile = join(folder, 'secret');
+  const read = (text: string) => {
+    writeFileSync(joinSecretFile, text);
+    return readJoinSecret(joinSecretFile);
+  };
+  expect(() => readJoinSecret(joinSecretFile)).toThrow('no such file');
+  expect(read(`${'s'.repeat(64)}\n`).reveal()).toEqual(Buffer.from('s'.repeat(64)));
+  expect(() => read('hunter2\n')).toThrow(
+    expect.objectContaining({ message: mentioning(' 7 ', ' 16') }),
+  );
+  expect(() => read('hunter2\n')).not.toThrow('hunter2');
+  expect(() => read('s'.repeat(2000))).toThrow('1024');
+});
+
+test.each<[string, Values]>([
+  ['itself missing', { name: 'r9' }],
+  ['no founders', { 'initial-members': undefined }],
+  ['no port', { 'initial-members': 'r2=10.0.0.1' }],
+  ['no name', { 'initial-members': 'r2=a:1,10.0.0.1:1' }],
+  ['a name twice', { 'initial-members': 'r2=a:1,r2=b:1' }],
+  ['an address twice', { 'initial-members': 'r1=a:1,r2=a:1' }],
+  ['an address that is a number', { 'initial-members': { r2: 8656 } }],
+  ['a list of members without names', { 'initial-members': 5 }],
+  ['port 0', { 'client-port': 0 }],
+  ['a port too high', { 'http-port': 65_536 }],
+  ['a port below nothing', { 'http-port': -1 }],
+  ['half a port', { 'http-port': 80.5 }],
+  ['no number at all', { 'http-port': Number.NaN }],
+  ['an infinite port', { 'http-port': Number.POSITIVE_INFINITY }],
+  ['a port as text', { 'peer-port': '12x' }],
+  ['a list of ports', { 'peer-port': [1, 2] }],
+  ['a port used twice', { 'http-port': 8655 }],
+  ['the peer port of the list used twice', { 'http-port': 8756 }],
+  ['a name with a slash', { name: '../r2' }],
+  ['a name that is a number', { name: 2 }],
+  ['no folder', { data: '' }],
+  ['a port in --listen', { listen: 'a:1' }],
+  ['a number that the system takes for every address', { listen: '0' }],
+  ['text for a truth value', { insecure: 'yes' }],
+  ['no connections at all', { 'max-connections': 0 }],
+  ['a piece of a connection', { 'max-connections': 1.5 }],
+  ['connections as text', { 'max-connections': 'many' }],
+  ['a level of its own', { 'log-level': 'loud' }],
+  ['what nobody wants to read', { listen: 'x y'.repeat(99) }],
+])('refused with its reason: %s', (_why, values) => {
+  const problems = problemsOf(values);
+  expect(problems).toHaveLength(1);
+  expect(problems[0]).toMatchSnapshot();
+});
+
+test('all problems are told at once', () => {
+  expect(
+    problemsOf({ 'client-port': 'x', 'log-level': 'y', 'initial-members': 'z', data: undefined }),
+  ).toHaveLength(4);
+});
+
+test('addresses are split from the right, IPv6 in brackets only', () => {
+  expect(splitAddress('[::1]:80')).toEqual({ host: '::1', port: 80 });
+  expect(splitAddress('a.example:80')).toEqual({ host: 'a.example', port: 80 });
+  for (const bad of ['::1:80', 'a', 'a:', ':80', 'a:b:80', '[a]:80', 'a:-1', 'a b:80']) {
+    expect(splitAddress(bad)).toBeUndefined();
+  }
+});

@@ -1,0 +1,59 @@
+/** Goal: a member that the others would look for elsewhere says so. Method: its settings alone. */
+import { expect, test } from 'vitest';
+import { flagOf, parseSettings, reachProblem } from '../../../../src/cli/member/config/settings.js';
+
+/** What is said of a member with these settings. */
+function problemOf(values: Readonly<Record<string, unknown>>): string | undefined {
+  const all = { name: 'r2', data: 'r2', insecure: true, ...values };
+  const settings = Object.entries(all).map(([name, value]) => [
+    name,
+    { value, label: flagOf(name) },
+  ]);
+  const parsed = parseSettings(Object.fromEntries(settings));
+  return parsed.ok ? reachProblem(parsed.options, true) : parsed.problems.join();
+}
+
+test.each([
+  ['10.0.0.22', '10.0.0.2:8656', 'it listens on 10.0.0.22 alone: write r2=10.0.0.22:8656 there'],
+  ['10.0.0.2', '10.0.0.2:8656', undefined],
+  ['fd00::2', '[FD00:0::2]:8656', undefined],
+  ['0.0.0.0', '10.0.0.2:8656', undefined],
+  ['::', '10.0.0.2:8656', undefined],
+  ['10.0.0.22', 'r2.example:8656', undefined],
+  ['r2.example', '10.0.0.2:8656', undefined],
+  ['127.0.0.1', '10.0.0.2:8656', undefined],
+])('at --listen %s, with r2=%s among the founders: %s', (listen, own, problem) => {
+  expectProblem({ listen, 'initial-members': `r1=10.0.0.1:8656,r2=${own}` }, problem !== undefined);
+});
+
+test.each(['10.0.0.2', '0.0.0.0'])('another --peer-port than the others know, at %s', (listen) => {
+  const founders = { listen, 'initial-members': 'r1=10.0.0.1:8656,r2=10.0.0.2:8756' };
+  expectProblem({ ...founders, 'peer-port': 8756 }, false);
+  expectProblem({ ...founders, 'peer-port': 8656 }, true);
+});
+
+function expectProblem(given: Readonly<Record<string, unknown>>, isRejected: boolean): void {
+  const found = problemOf(given);
+  if (isRejected) expect(found).toMatchSnapshot();
+  else expect(found).toBeUndefined();
+}
+
+const NAT = { listen: '10.0.0.2', advertise: '203.0.113.2' };
+
+test.each([
+  ['forwards to it', { ...NAT, 'initial-members': 'r1=203.0.113.1:8656,r2=203.0.113.2:8656' }],
+  ['is for clients alone', { ...NAT, 'initial-members': 'r1=10.0.0.1:8656,r2=10.0.0.2:8656' }],
+  ['forwards to a newcomer', { ...NAT, listen: '127.0.0.1', join: '203.0.113.1:8656' }],
+  ['names a newcomer', { listen: '0.0.0.0', advertise: 'r2.example', join: 'r1.example:8656' }],
+])('nothing is said where the address in --advertise %s', (_what, values) => {
+  expect(problemOf(values)).toBeUndefined();
+});
+
+test.each([
+  [{ ...NAT, 'initial-members': 'r1=10.0.0.1:8656,r2=10.0.0.9:8656' }, 'listens on 10.0.0.2 alone'],
+  [{ listen: '0.0.0.0', join: '10.0.0.1:8656' }, 'add --advertise with one that is'],
+  [{ advertise: '0.0.0.0', join: '10.0.0.1:8656' }, '--advertise must be an address at which'],
+  [{ advertise: '127.0.0.1', join: '10.0.0.1:8656' }, 'the others are told 127.0.0.1:8656'],
+])('%j: %s', (values, _summary) => {
+  expect(problemOf(values)).toMatchSnapshot();
+});

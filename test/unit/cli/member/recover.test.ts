@@ -1,0 +1,35 @@
+/** Goal: who decides to lose data knows which. */
+import { expect, test } from 'vitest';
+import { describeRecovery } from '../../../../src/cli/member/recover.js';
+import type { Holding, Recovery } from '../../../../src/server/recover/recover.js';
+
+const TIME = new Date(2026, 0, 2, 12, 4, 9).getTime();
+const voters = ['r1', 'r2', 'r3'].map((name) => ({ id: name, name, peerAddress: `${name}:8656` }));
+const held = (name: string, more: object = {}): Holding =>
+  ({
+    ...{ name, memberId: name, folder: `/${name}`, configuration: { voters, learners: [] } },
+    ...{ last: { term: 2, index: 30 }, commitIndex: 28, time: TIME, ...more },
+  }) as unknown as Holding;
+
+function told(holdings: Holding[], isDryRun = true, answering: object[] = []): string {
+  const [taken] = holdings;
+  const recovery = { holdings, taken, answering, unreadable: [], history: { generation: 2 } };
+  const telling = { out: '/new', isDryRun, now: TIME };
+  return describeRecovery(recovery as unknown as Recovery, telling).join('\n');
+}
+
+test('what only lost or damaged disks held may be missing; what a majority held is not', () => {
+  const one = told([held('r1')]);
+  expect(one).toMatchSnapshot();
+  const single = told([held('r1', { commitIndex: 29 })]);
+  expect(single).toMatchSnapshot();
+  expect(one).toContain('--accept-data-loss');
+  expect(told([held('r1'), held('r2')])).toMatchSnapshot();
+  const damaged = told([held('r1'), held('r2', { damage: 'log segment 1: torn' })]);
+  expect(damaged).toMatchSnapshot();
+  expect(told([held('r1')], true, [voters[2]!])).toMatchSnapshot();
+});
+
+test('once it is done, the next commands are named', () => {
+  expect(told([held('r1')], false)).toMatchSnapshot();
+});

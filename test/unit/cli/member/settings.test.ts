@@ -1,0 +1,195 @@
+/**
+ * A member's settings from flags, environment and file: which of them counts, and every kind of nonsense
+ * refused with the place where it stands.
+ */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, expect, test } from 'vitest';
+import { parseSettingsFile, readSettingsFile } from '../../../../src/cli/member/config/file.js';
+import { readSettings, type ServeFlags } from '../../../../src/cli/member/config/sources.js';
+import { dataDirProblem } from '../../../../src/cli/member/start-failure.js';
+import { CONFIG_BYTES_MAX } from '../../../../src/types/limits.js';
+import { mentioning } from '../../../support/errors.js';
+import { redact } from '../../../support/redact.js';
+
+const folder = mkdtempSync(join(tmpdir(), 'rollcall-config-'));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+let files = 0;
+
+function file(content: string | Uint8Array): string {
+  const path = join(folder, `${files++}.yaml`);
+  writeFileSync(path, content);
+  return path;
+}
+
+const GOOD = [
+  '# the first of three',
+  'name: r1',
+  'data: /var/lib/rollcall',
+  'initial-members:',
+  '  r1: 10.0.0.1:8656',
+  '  r2: 10.0.0.2:8656',
+  'listen: 10.0.0.1',
+  'insecure: true',
+  'client-port: 9000',
+  'max-connections: 12',
+  '',
+].join('\n');
+
+test('a file holds every setting, under the names of the flags', async () => {
+  const { parsed, sources } = await readSettings({ config: file(GOOD) }, {});
+  if (!parsed.ok) throw new Error(parsed.problems.join('\n'));
+  expect(parsed.options).toMatchObject({
+    name: 'r1',
+    dataDir: '/var/lib/rollcall',
+    initialMembers: [
+      { name: 'r1', peerAddress: '10.0.0.1:8656' },
+      { name: 'r2', peerAddress: '10.0.0.2:8656' },
+    ],
+    doors: { client: { listen: '10.0.0.1:9000' } },
+    exposed: ['client', 'peer', 'http'],
+    logLevel: 'info',
+    maxConnections: 12,
+  });
+  expect(sources['client-port']).toMatch(/\.yaml:9: client-port$/);
+});
+
+test('a flag goes before the environment, and that before the file, which may come from it too', async () => {
+  const path = file(GOOD);
+  const environment = { ROLLCALL_CLIENT_PORT: '9001', ROLLCALL_HTTP_PORT: '9002' };
+  const read = async (flags: ServeFlags, variables: object) => {
+    const { parsed, sources } = await readSettings(flags, { ...environment, ...variables });
+    if (!parsed.ok) throw new Error(parsed.problems.join('\n'));
+    return [parsed.settings['client-port'], parsed.settings['http-port'], sources['client-port']];
+  };
+  expect(await read({ config: path }, {})).toEqual([9001, 9002, 'ROLLCALL_CLIENT_PORT']);
+  expect(await read({ config: path, clientPort: '9003' }, {})).toEqual([
+    9003,
+    9002,
+    '--client-port',
+  ]);
+  expect((await read({}, { ROLLCALL_CONFIG: path, ROLLCALL_CLIENT_PORT: '' }))[0]).toBe(9000);
+  const other = file('http-port: 1\n');
+  const named = { ROLLCALL_CONFIG: other, ROLLCALL_HTTP_PORT: '' };
+  expect((await read({ config: path }, named))[1]).toBe(8657);
+});
+
+test('a problem is told in the words of where its value came from', async () => {
+  const founders = 'r1=a:1';
+  const problems = async (flags: object, variables: Record<string, string>) => {
+    const { parsed } = await readSettings({ name: 'r1', data: 'd', ...flags }, variables);
+    return parsed.ok ? [] : parsed.problems;
+  };
+  expect(await problems({ initialMembers: founders, peerPort: '-1' }, {})).toMatchInlineSnapshot(`
+    [
+      "--peer-port must be a port from 1 to 65535, not "-1"",
+    ]
+  `);
+  expect(await problems({}, { ROLLCALL_INITIAL_MEMBERS: 'r2=a:1' })).toMatchInlineSnapshot(`
+    [
+      "ROLLCALL_INITIAL_MEMBERS must contain r1, this member",
+    ]
+  `);
+  expect(
+    await problems({ initialMembers: founders }, { ROLLCALL_INSECURE: 'yes' }),
+  ).toMatchInlineSnapshot(`
+    [
+      "ROLLCALL_INSECURE must be true or false, not "yes"",
+    ]
+  `);
+  const path = file('http-port: 9\n');
+  const clash = await problems({ initialMembers: founders, config: path, clientPort: '9' }, {});
+  expect(clash).toEqual([mentioning('--client-port', `${path}:1: http-port`, ' 9')]);
+  expect(
+    await problems({ initialMembers: founders }, { ROLLCALL_CLIENT_PROT: '9' }),
+  ).toMatchInlineSnapshot(`
+    [
+      "ROLLCALL_CLIENT_PROT is not a setting; did you mean ROLLCALL_CLIENT_PORT?",
+    ]
+  `);
+  // What a container host sets for a service of this name is its own business.
+  const others = { ROLLCALL_SERVICE_HOST: '10.0.0.1', ROLLCALL_PORT_8655_TCP: 'tcp://10.0.0.1' };
+  expect(await problems({ initialMembers: founders }, others)).toEqual([]);
+});
+
+/** What stands in the file, and what is said of it behind its name. */
+test.each<[string, string | Uint8Array]>([
+  ['an unknown key', 'nmae: r1\n'],
+  ['a key of another tool', 'replicas: 3\n'],
+  ['a key twice', 'name: a\nname: b\n'],
+  ['a key that is a map', '? {a: b}\n: c\n'],
+  ['the prototype', '__proto__: {name: r1}\n'],
+  ['a list', '- name\n'],
+  ['a text', 'name r1\n'],
+  ['a tab', 'initial-members:\n\tr1: a:1\n'],
+  ['a byte order mark', '\uFEFFname: r1\n'],
+  ['an alias', 'name: &a r1\nlisten: *a\n'],
+  ['an anchor', 'name: &a r1\n'],
+  ['a merge', 'name: r1\n<<: {listen: b}\n'],
+  ['a tag', 'name: !!binary aGk=\n'],
+  ['a tag of nobody', 'name: !env HOME\n'],
+  ['two documents', 'name: a\n---\nname: b\n'],
+  ['a bracket too few', 'initial-members: {r1: a:1\n'],
+  ['brackets without end', '['.repeat(CONFIG_BYTES_MAX)],
+  ['endless nesting', `name: ${'['.repeat(30_000)}${']'.repeat(30_000)}`],
+  ['a bomb', `a: &a [x,x]\nb: &b [*a,*a]\nc: &c [*b,*b]\n${'d: [*c,*c,*c]\n'.repeat(9)}`],
+  ['a huge file', '# '.repeat(CONFIG_BYTES_MAX)],
+  ['UTF-16', Buffer.from('\uFEFFname: r1\n', 'utf16le')],
+  ['no text', Uint8Array.of(0xc3, 0x28)],
+])('a file with %s is refused', async (_what, content) => {
+  const path = file(content);
+  const { problems } = readSettingsFile(path);
+  expect([...new Set(problems)].map((problem) => redact(problem, { path }))).toMatchSnapshot();
+  const { parsed } = await readSettings({ config: path }, {});
+  expect(parsed.ok).toBe(false);
+});
+
+test.each<[string, string]>([
+  ['a negative port', 'client-port: -1'],
+  ['no number', 'client-port: .nan'],
+  ['a quoted port', 'client-port: "9"'],
+  ['nothing', 'client-port:'],
+  ['a map', 'listen: {a: b}'],
+  ['a name that no certificate may hold', 'cluster: My Cluster'],
+  ['a word for a truth value', 'insecure: yes'],
+  ['an octal name', 'name: 0o17'],
+  ['a sequence', 'initial-members: [r1]'],
+  ['a number as address', 'initial-members: {r1: 5}'],
+  ['an address twice', 'initial-members: {r1: "a:1", r2: "a:1"}'],
+])('a value that is %s is refused with its line and what stood there', async (_what, line) => {
+  const path = file(`# a comment\n${line}\n`);
+  const flags = { name: 'r1', data: 'd', initialMembers: 'r1=a:1' };
+  const name = line.split(':')[0]!;
+  const key = name.replace(/-./g, (pair) => pair[1]!.toUpperCase());
+  const { parsed } = await readSettings({ ...flags, [key]: undefined, config: path }, {});
+  const problems = parsed.ok ? [] : parsed.problems;
+  expect(problems).toEqual([mentioning(`${path}:2: ${name}`)]);
+  expect(redact(problems[0]!, { path })).toMatchSnapshot();
+});
+
+test('a file that is not there, or is a folder, is refused', () => {
+  expect(readSettingsFile(join(folder, 'none')).problems[0]).toContain('ENOENT');
+  expect(redact(readSettingsFile(folder).problems[0]!)).toMatchInlineSnapshot(
+    `"<tmp>: is not a file"`,
+  );
+});
+
+test('an empty file, and one of comments, give nothing', () => {
+  for (const text of ['', '# nothing\n', '---\n', '\n\n']) {
+    expect(parseSettingsFile('a.yaml', text)).toEqual({ given: {}, problems: [] });
+  }
+});
+
+test('problems of the file and missing settings are told together', async () => {
+  const { parsed } = await readSettings({ config: file('nmae: r1\nlog-level: loud\n') }, {});
+  expect(parsed.ok ? [] : parsed.problems).toHaveLength(5);
+});
+
+test('a folder for data may be new, but not below a file', () => {
+  expect(dataDirProblem(join(folder, 'new', 'newer'))).toBeUndefined();
+  const path = file('');
+  expect(redact(dataDirProblem(path)!, { path })).toMatchInlineSnapshot(`"<path> is not a folder"`);
+  expect(dataDirProblem(join(path, 'below'))).toBe(dataDirProblem(path));
+});

@@ -1,0 +1,46 @@
+/** Goal: a member that cannot listen names the address and the flag, however the failure was wrapped on its way. */
+import { expect, test } from 'vitest';
+import type { Exit } from '../../../../src/cli/errors.js';
+import { startFailure } from '../../../../src/cli/member/start-failure.js';
+import { DOORS } from '../../../../src/doors/list.js';
+import { RollcallError } from '../../../../src/types/errors.js';
+import { mentioning } from '../../../support/errors.js';
+
+const doors = Object.fromEntries(
+  DOORS.map((door, i) => [door.name, { ...door, listen: `h:${i + 1}`, address: 'elsewhere:1' }]),
+);
+const PLACES = { doors, dataDir: '/data' };
+
+test.each([
+  ['REMOVED', 4],
+  ['WRONG_MEMBER', 4],
+  ['WRONG_CLUSTER', 4],
+  ['NEWER_VERSION', 1],
+] as const)(
+  'after %s it ends with code %d, by which supervisors know whether to start it again',
+  (code, exit) => {
+    expect(startFailure(new RollcallError(code, 'so it is'), PLACES)).toMatchObject({ code: exit });
+  },
+);
+
+test('settings that are wrong send nobody to the help of the command', () => {
+  const error = new RollcallError('INVALID_ARGUMENT', '/etc/r1.crt is not there');
+  const remedy = expect.stringContaining('rollcall config check');
+  expect(startFailure(error, PLACES)).toMatchObject({ code: 2, message: error.message, remedy });
+});
+
+test.each([
+  ['EADDRINUSE', '--peer-port'],
+  ['EACCES', '--peer-port'],
+  ['EADDRNOTAVAIL', '--listen'],
+])('%s', (code, flag) => {
+  const cause = new Error(`listen ${code}: as the system says it`);
+  const wrapped = new RollcallError('UNAVAILABLE', 'peer address h:2: taken', { cause });
+  const others = ['listen', 'bind'].map((act) => new Error(`${act} ${code} h:2`));
+  for (const error of [wrapped, ...others]) {
+    const told = startFailure(error, PLACES);
+    expect(told).toMatchObject({ code: 1, message: mentioning('h:2'), remedy: mentioning(flag) });
+    const { message, remedy } = told as Exit;
+    expect({ message, remedy }).toMatchSnapshot();
+  }
+});

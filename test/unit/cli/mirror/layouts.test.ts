@@ -1,0 +1,62 @@
+/** What Curator, Spring Cloud and Dubbo write into ZooKeeper is read as they mean it. */
+import { expect, test } from 'vitest';
+import { curatorInstance, dubboInstance } from '../../../../src/cli/mirror/zookeeper-source.js';
+
+const CURATOR = {
+  ...{ name: 'web', id: 'one', address: '10.0.0.1', port: 8080, sslPort: null },
+  ...{ registrationTimeUTC: 1_700_000_000_000, serviceType: 'DYNAMIC', enabled: true },
+  uriSpec: { parts: [{ value: 'scheme', variable: true }] },
+};
+const read = (more: object) =>
+  curatorInstance('web', 'one', Buffer.from(JSON.stringify({ ...CURATOR, ...more })));
+
+test("Curator's own", () => {
+  expect(read({ payload: { any: 'thing' } })).toMatchObject({
+    ...{ service: 'web', id: 'one', address: '10.0.0.1', port: 8080, protocol: 'http' },
+    ...{ state: 'UP', weight: 100, tags: {}, registeredAt: 1_700_000_000_000 },
+  });
+  expect(read({ enabled: false })?.state).toBe('DOWN');
+  expect(read({ port: null, sslPort: 8443 })).toMatchObject({ port: 8443, protocol: 'https' });
+});
+
+test("Spring Cloud's, whose metadata callers choose by", () => {
+  const metadata = { instance_status: 'UP', zone: 'a', weight: '20', version: '2' };
+  const payload = { '@class': 'org.springframework.…', id: 'application-1', name: 'web', metadata };
+  const wanted = { state: 'UP', zone: 'a', weight: 20, tags: { version: '2' } };
+  expect(read({ payload })).toMatchObject(wanted);
+  const out = { ...payload, metadata: { instance_status: 'OUT_OF_SERVICE' } };
+  expect(read({ payload: out })).toMatchObject({ state: 'DOWN', tags: {} });
+});
+
+test('applications of Dubbo 3', () => {
+  const metadata = {
+    'dubbo.endpoints': '[{"port":20880,"protocol":"dubbo"}]',
+    'dubbo.metadata.revision': 'f3a',
+    region: 'north',
+  };
+  const found = read({ port: 20880, payload: { metadata } });
+  expect(found).toMatchObject({ protocol: 'dubbo', port: 20880, tags: { region: 'north' } });
+  expect(Object.keys(found!.tags)).toEqual(['region']);
+});
+
+test.each<[string, object]>([
+  ['dubbo://10.0.0.1:20880/org.Greeter?timestamp=5&weight=200', { weight: 200, registeredAt: 5 }],
+  ['dubbo://10.0.0.1:20880/org.Greeter?disabled=true', { state: 'DOWN' }],
+  [
+    'tri://[2001:db8::1]:50051/org.Greeter?group=a&version=1.0&pid=7',
+    { id: '2001:db8::1-50051-a-1.0', address: '2001:db8::1', tags: { group: 'a', version: '1.0' } },
+  ],
+])('providers of Dubbo: %s', (url, wanted) => {
+  const found = dubboInstance('org.Greeter', encodeURIComponent(url));
+  expect(found).toMatchObject({ service: 'org.Greeter', basePath: '/org.Greeter', ...wanted });
+});
+
+test.each(['', '%', 'nonsense', 'dubbo%3A%2F%2F10.0.0.1%2Forg.Greeter'])(
+  'no provider: "%s"',
+  (name) => expect(dubboInstance('org.Greeter', name)).toBeUndefined(),
+);
+
+test.each(['', '7', '{"address":"10.0.0.1"}', '{"payload":{"metadata":{"zone":"a"}}}'])(
+  'no instance: %s',
+  (data) => expect(curatorInstance('web', 'one', Buffer.from(data))).toBeUndefined(),
+);

@@ -1,0 +1,74 @@
+/** The roll shows each server once: as itself where it registers, else as the copy of one mirror. */
+import { expect, test } from 'vitest';
+import { Copier, planFor } from '../../../../src/cli/mirror/plan.js';
+import { instancePath } from '../../../../src/codec/instance.js';
+import type { Instance, InstanceSpec } from '../../../../src/types/instance.js';
+import { mentioning } from '../../../support/errors.js';
+import { instance, spec } from '../../../support/instance.js';
+
+const copies = (tag: string, ...instances: readonly InstanceSpec[]) =>
+  new Copier(tag).copy({ instances, unusable: [] });
+const byPath = <T extends InstanceSpec>(...all: readonly T[]): Map<string, T> =>
+  new Map(all.map((each) => [instancePath(each.service, each.id), each]));
+const copy = (tag: string, id: string, port: number) =>
+  instance({ id: `${tag}-${id}`, port, tags: { 'mirrored-from': tag } });
+
+/** In words, for those that another registry names with ports 1, 2 and so on. */
+function acts(
+  ids: readonly string[],
+  { roll = [], own = [] }: { roll?: readonly Instance[]; own?: readonly InstanceSpec[] },
+): string {
+  const named = ids.map((id, i) => spec({ id, port: i + 1 }));
+  const plan = planFor(copies('m', ...named).specs, {
+    tag: 'm',
+    roll: byPath(...roll),
+    own: byPath(...own),
+  });
+  const claims = [...plan.claims.values()].map(({ takeover, spec: { id } }) =>
+    takeover ? `take over ${id}` : `claim ${id}`,
+  );
+  const changes = [...plan.changes.values()].map(({ id }) => `change ${id}`);
+  const leaves = plan.leaves.map((path) => `leave ${path}`);
+  const removals = plan.removals.map(({ id }) => `remove ${id}`);
+  const taken = plan.taken.map((path) => `taken ${path}`);
+  return [...claims, ...changes, ...leaves, ...removals, ...taken].join(', ');
+}
+
+test.each<
+  [string, string[], { roll?: readonly Instance[]; own?: readonly InstanceSpec[] }, string]
+>([
+  ['nobody is there yet', ['a', 'b'], {}, 'claim m-a, claim m-b'],
+  ['a mirror ran before', ['a'], { roll: [copy('m', 'a', 1)] }, 'take over m-a'],
+  ['it is our own', ['a'], { roll: [copy('m', 'a', 1)], own: [copy('m', 'a', 1)] }, ''],
+  ['it has moved', ['a'], { own: [copy('m', 'a', 9)] }, 'change m-a'],
+  ['it has left', [], { own: [copy('m', 'a', 1)] }, 'leave /services/web/m-a'],
+  ['it left while no mirror ran', [], { roll: [copy('m', 'a', 1)] }, 'remove m-a'],
+  ['it registers itself', ['a'], { roll: [instance({ id: 'x', port: 1 })] }, ''],
+  [
+    'it does so now',
+    ['a'],
+    { roll: [instance({ id: 'x', port: 1 })], own: [copy('m', 'a', 1)] },
+    'leave /services/web/m-a',
+  ],
+  ['another mirror comes first', ['a'], { roll: [copy('k', 'a', 1)] }, ''],
+  ['another mirror comes later', ['a'], { roll: [copy('z', 'a', 1)] }, 'claim m-a'],
+  [
+    'somebody else has the id',
+    ['a'],
+    { roll: [instance({ id: 'm-a', port: 9 })] },
+    'taken /services/web/m-a',
+  ],
+])('%s', (_, ids, standing, wanted) => expect(acts(ids, standing)).toBe(wanted));
+
+test('copies are no source, and what nobody could call is named', () => {
+  const found = copies(
+    'm',
+    spec({ id: 'a', tags: { 'mirrored-from': 'k' } }),
+    spec({ id: 'b', port: 0 }),
+    spec({ id: 'c', address: '0.0.0.0' }),
+    spec({ id: 'd', registeredAt: 2, weight: 2 }),
+    spec({ id: 'd', registeredAt: 1, weight: 1 }),
+  );
+  expect([...found.specs.values()]).toMatchObject([{ id: 'm-d', weight: 2 }]);
+  expect(found.unusable).toEqual([mentioning('web/b', 'port 0'), mentioning('web/c', '0.0.0.0')]);
+});

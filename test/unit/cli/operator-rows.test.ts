@@ -1,0 +1,50 @@
+/** Goal: the fields of operators' JSON that scripts depend on stay exactly as promised. */
+import { expect, it } from 'vitest';
+import { overrideRow, sessionRow, summaryRow, timedRow } from '../../../src/cli/rows.js';
+import { summary } from '../../support/summary.js';
+import { departure, NOW, override } from './why/departures.js';
+
+const session = {
+  id: 332,
+  timeoutMs: 10_000,
+  graceMs: 0,
+  epoch: 1,
+  detached: false,
+  lastSeq: 4,
+  lastRevision: 12,
+  nodes: 2,
+  label: 'worker pid 1',
+  openedAt: NOW,
+  member: 'r1',
+};
+const audit = { revision: 9, time: NOW, action: 'drain', subject: 'web/a', who: 'x', why: 'y' };
+
+it.each([
+  [
+    'session',
+    sessionRow(session),
+    'id label member timeoutMs graceMs nodes detached openedTime epoch lastSeq lastRevision',
+  ],
+  [
+    'departure',
+    timedRow(departure()),
+    'service id revision time reason address port sequence createRevision incarnation session ' +
+      'sessionTimeoutMs graceMs member who why',
+  ],
+  ['override', overrideRow(override()), 'service id action who reason untilTime revision'],
+  ['act', timedRow({ ...audit, action: 'drain' }), 'revision time action subject who why'],
+  [
+    'service',
+    summaryRow(summary()),
+    'service instances expected up starting draining down suspect missing sinceTime',
+  ],
+])('a row of a %s holds the promised fields and no others', (_, row, fields) => {
+  expect(Object.keys(row).join(' ')).toBe(fields);
+});
+
+it('an override until it is lifted has no time', () => {
+  expect(overrideRow(override({ until: 0 }))).toMatchObject({ untilTime: null });
+  expect(overrideRow(override())).toMatchObject({
+    untilTime: new Date(NOW + 600_000).toISOString(),
+  });
+});

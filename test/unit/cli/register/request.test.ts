@@ -1,0 +1,30 @@
+/** Goal: what the SDK lets a server say of itself, the command line does too. */
+import { Command } from 'commander';
+import { expect, test } from 'vitest';
+import { FIELD_OPTIONS, type RegisterFlags, wantedBy } from '../../../../src/cli/register/request.js';
+import type { StatedFields } from '../../../../src/types/instance.js';
+
+test('every field of an instance can be said on the command line, its base path too', () => {
+  const said: Readonly<Record<keyof StatedFields, string>> = {
+    address: '10.0.0.1',
+    ports: 'metrics=9100',
+    protocol: 'https',
+    basePath: '/api',
+    weight: '7',
+    zone: 'a',
+    tags: 'v=2',
+    state: 'down',
+  };
+  const command = new Command();
+  for (const option of Object.values(FIELD_OPTIONS)) command.addOption(option);
+  const names = Object.keys(said) as (keyof StatedFields)[];
+  command.parse(
+    names.flatMap((name) => [FIELD_OPTIONS[name].long!, said[name]]),
+    { from: 'user' },
+  );
+  const flags = command.opts<RegisterFlags>();
+  expect(wantedBy({ service: 'web', commandLine: [], flags }, 80).target).toEqual({
+    ...{ port: 80, address: '10.0.0.1', protocol: 'https', basePath: '/api', weight: 7, zone: 'a' },
+    ...{ tags: { v: '2' }, ports: { metrics: 9100 }, state: 'DOWN' },
+  });
+});

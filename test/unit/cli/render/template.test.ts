@@ -1,0 +1,108 @@
+/** Goal: a template says what it means or is refused, and nothing that a server says of itself writes anything but a value. */
+import { readFileSync } from 'node:fs';
+import { describe, expect, it, test } from 'vitest';
+import { parse } from 'yaml';
+import { readTemplate, serversOf } from '../../../../src/cli/render/template.js';
+import type { Instance } from '../../../../src/types/instance.js';
+import { instance } from '../../../support/instance.js';
+
+function render(text: string, lists: Readonly<Record<string, readonly Instance[]>>): string {
+  const servers = Object.entries(lists).map(([name, list]) => [name, serversOf(list)] as const);
+  return readTemplate(text).render(new Map(servers));
+}
+
+const at = (port: number, more: Partial<Instance> = {}): Instance =>
+  instance({ id: `i${port}`, address: '10.0.0.1', port, ...more });
+
+describe('a template', () => {
+  it('has a line for each server, and another text when there is none', () => {
+    const text =
+      'a\n{{#service web}}\n- {{hostPort}}\n{{/service web}}\n{{^service web}}\nnone\n{{/service web}}\nb\n';
+    expect(readTemplate(text).services).toEqual(['web']);
+    expect(render(text, { web: [at(1), at(2)] })).toBe('a\n- 10.0.0.1:1\n- 10.0.0.1:2\nb\n');
+    expect(render(text, { web: [] })).toBe('a\nnone\nb\n');
+  });
+
+  it('names several services, whatever is in their names', () => {
+    const text = '{{#service a}}a{{port}} {{/service a}}{{#service a.b}}b{{port}}{{/service a.b}}';
+    expect(readTemplate(text).services).toEqual(['a', 'a.b']);
+    expect(render(text, { a: [at(1)], 'a.b': [at(2)] })).toBe('a1 b2');
+  });
+
+  it('knows tags and ports by name, and asks whether there is one', () => {
+    const text =
+      '{{#service web}}{{#tags.new}}{{tags.new}}!{{/tags.new}}{{^tags.new}}old{{/tags.new}} {{ports.metrics}} {{tags.constructor}};{{/service web}}';
+    const web = [at(1, { tags: { new: 'yes' }, ports: { metrics: 9 } }), at(2)];
+    expect(render(text, { web })).toBe('yes! 9 ;old  ;');
+  });
+
+  it.each([
+    '{{#service web}}\n{{adress}}{{/service web}}',
+    '{{#service web}}{{/service web}}\n\n{{port}}',
+    '{{#service web}}{{address.length}}{{/service web}}',
+    '{{#service a/b}}{{/service a/b}}',
+    '{{#service web}}{{>other}}{{/service web}}',
+    '{{#service web}}',
+    '{{#web}}{{/web}}',
+    'no service',
+  ])('%j is refused', (text) => {
+    expect(() => readTemplate(text)).toThrowErrorMatchingSnapshot();
+  });
+});
+
+test('what a server says of itself begins no line and no directive', () => {
+  const hostile = 'x;\n} server 6.6.6.6; # "\'`$(id)\\';
+  const web = [at(1, { id: hostile, zone: hostile, tags: { t: hostile } })];
+  const text = '{{#service web}}{{id}} {{zone}} {{tags.t}}{{/service web}}';
+  for (const word of render(text, { web }).split(' ')) expect(word).toMatch(/^[\w.]+$/);
+  const raw = '{{#service web}}{{{tags.t}}}{{/service web}}';
+  expect(render(raw, { web })).toBe(hostile);
+});
+
+describe('servers', () => {
+  const portsOf = (list: readonly Instance[]) => serversOf(list).map(({ port }) => port);
+
+  it('are those that are UP, and all when none is', () => {
+    const [up, draining, down] = [at(1), at(2, { state: 'DRAINING' }), at(3, { state: 'DOWN' })];
+    expect(portsOf([up, draining, down])).toEqual([1]);
+    expect(portsOf([draining, down])).toEqual([2, 3]);
+    expect(portsOf([])).toEqual([]);
+  });
+
+  it('have weights that every proxy takes, and 0 means none', () => {
+    const weights = (...said: number[]) =>
+      serversOf(said.map((weight, i) => at(i + 1, { weight }))).map(({ weight }) => weight);
+    expect(weights(100, 50)).toEqual([100, 50]);
+    expect(weights(100, 0)).toEqual([100]);
+    expect(weights(0, 0)).toEqual([1, 1]);
+    expect(weights(100_000, 50_000, 1)).toEqual([256, 128, 1]);
+  });
+
+  it('that share a port are one', () => {
+    expect(serversOf([at(1), at(1, { id: 'b' }), at(2)])).toMatchObject([
+      { port: 1, weight: 200 },
+      { port: 2, weight: 100 },
+    ]);
+  });
+
+  it('with IPv6 have brackets where a port follows', () => {
+    const [server] = serversOf([at(1, { address: 'fd00::1' })]);
+    expect(server).toMatchObject({ address: 'fd00::1', hostPort: '[fd00::1]:1' });
+  });
+});
+
+test('the ready template for Envoy makes what its discovery service answers', () => {
+  const file = new URL('../../../../cluster/render/envoy.mustache', import.meta.url);
+  const made = (web: readonly Instance[]) => parse(render(readFileSync(file, 'utf8'), { web }));
+  const place = (port: number) => ({
+    endpoint: { address: { socket_address: { address: '10.0.0.1', port_value: port } } },
+    load_balancing_weight: 100,
+  });
+  const assignment = (endpoints: readonly object[]) => ({
+    '@type': 'type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment',
+    cluster_name: 'web',
+    endpoints: [{ lb_endpoints: endpoints }],
+  });
+  expect(made([at(1), at(2)])).toEqual({ resources: [assignment([place(1), place(2)])] });
+  expect(made([])).toEqual({ resources: [assignment([])] });
+});

@@ -1,0 +1,189 @@
+/** Goal: a split that would do something else than was meant is refused, and what it does is said in numbers. */
+import { describe, expect, test, vi } from 'vitest';
+import { listInstances, withSides } from '../../../src/cli/commands/instances.js';
+import { describe as describeSplit } from '../../../src/cli/commands/split.js';
+import {
+  end,
+  type Next,
+  readServed,
+  type Served,
+  settingsWith,
+  shareOf,
+} from '../../../src/cli/settings.js';
+import type { Client } from '../../../src/client/index.js';
+import { splitOf } from '../../../src/roll/split.js';
+import { SILENT } from '../../../src/roll/view.js';
+import type { Instance } from '../../../src/types/instance.js';
+import { instance } from '../../support/instance.js';
+
+function served(
+  versions: Readonly<Record<string, number>>,
+  fields: Partial<Instance> = {},
+): Served {
+  const instances = Object.entries(versions).flatMap(([version, count]) =>
+    Array.from({ length: count }, (_, i) =>
+      instance({ id: `v${version}-${i}`, tags: { version }, ...fields }),
+    ),
+  );
+  return { service: 'web', settings: SILENT, instances };
+}
+
+const both = served({ 7: 18, 8: 2 });
+const made = (who: Served, ...steps: readonly Next[]) =>
+  steps.reduce((settings, next) => settingsWith(who, settings, next), {
+    ...{ policy: 'p2c', minimumHealthy: 0 },
+    fields: { 'x-owner': 'ann' } as Readonly<Record<string, string>>,
+  });
+
+test('who is in the share stays while it changes, and the next version begins with others', () => {
+  const five = splitOf(made(both, shareOf('version=8', 5)))!;
+  expect(five).toMatchObject({ tag: 'version', value: '8', weight: 5 });
+  const steps = [() => five, shareOf('version=8', 25)];
+  expect(splitOf(made(both, ...steps))).toEqual({ ...five, weight: 25 });
+  const next = splitOf(
+    made(served({ 8: 2, 9: 1 }), ...steps, shareOf('version=8', 100), shareOf('version=9', 5)),
+  )!;
+  expect(next.value).toBe('9');
+  expect(next.seed).not.toBe(five.seed);
+});
+
+test('the other settings stay, and nothing of a split that has ended', () => {
+  const gone = served({ 8: 2 });
+  const settings = made(gone, shareOf('version=8', 100), end);
+  expect(settings).toEqual({ policy: 'p2c', minimumHealthy: 0, fields: { 'x-owner': 'ann' } });
+});
+
+describe('refused is', () => {
+  test.each([
+    ['a version that nobody runs', shareOf('version=9', 5)],
+    ['a tag that is mistyped', shareOf('versoin=8', 5)],
+    ['the end of what was never begun', end],
+  ])('%s', (_, next) => {
+    expect(() => made(both, next)).toThrowErrorMatchingSnapshot();
+  });
+
+  test('the next version before its first server, with what to do first and not with the present one as advice', () => {
+    const start = () => made(both, shareOf('version=9', 5));
+    expect(start).toThrowErrorMatchingInlineSnapshot(
+      `[Exit: no server of web has the tag version=9; its servers have version=7, version=8]`,
+    );
+    expect(start).toThrow(
+      expect.objectContaining({
+        remedy: expect.stringContaining('`rollcall split web version=9 --weight 0`'),
+      }),
+    );
+  });
+
+  test('a version whose servers are all DOWN', () => {
+    const down = served({ 8: 2 }, { state: 'DOWN' });
+    expect(() => made(down, shareOf('version=8', 5))).toThrowErrorMatchingInlineSnapshot(
+      `[Exit: no server of web with the tag version=8 is UP]`,
+    );
+  });
+
+  test.each([
+    ['another version, while users have two', 25, shareOf('version=9', 5)],
+    ['the end, while users have two', 25, end],
+    ['the end, while old servers wait', 100, end],
+    ['another version, while old ones wait', 100, shareOf('version=9', 5)],
+    ['another version, while a bad one waits', 0, shareOf('version=9', 5)],
+    ['the end, while a bad version waits', 0, end],
+  ])('%s', (_, weight, next) => {
+    const three = served({ 7: 1, 8: 1, 9: 1 });
+    expect(() => made(three, shareOf('version=8', weight), next)).toThrowErrorMatchingSnapshot();
+  });
+
+  test('not the way back when its servers are gone', () => {
+    const split = splitOf(made(both, shareOf('version=8', 5)))!;
+    expect(splitOf(made(served({ 7: 18 }), () => split, shareOf('version=8', 0)))?.weight).toBe(0);
+  });
+});
+
+test('a service that does not exist is said to begin with its first server', async () => {
+  const client = {
+    get: async () => undefined,
+    instances: async () => ({ instances: [] }),
+    services: async () => [{ service: 'web' }],
+  } as unknown as Client;
+  const { message, remedy } = await readServed(client, 'shop').catch((error) => error);
+  expect({ message, remedy }).toMatchInlineSnapshot(`
+    {
+      "message": "no service 'shop'",
+      "remedy": "list them with \`rollcall services\`; a new one is there once its first server has registered",
+    }
+  `);
+});
+
+test('what it does is said by server', () => {
+  const split = { tag: 'version', value: '8', weight: 5, seed: 's' };
+  expect(describeSplit(both, split)).toMatchInlineSnapshot(`
+    [
+      "web: version=8 gets 5 % of the users",
+      "with version=8: 2 servers, each with 2.5 % of the calls",
+      "others: 18 servers, each with 5.28 % of the calls",
+    ]
+  `);
+  expect(describeSplit(served({ 7: 1, 8: 1 }), split)[1]).toMatchInlineSnapshot(
+    `"with version=8: 1 server, with 5 % of the calls"`,
+  );
+  expect(describeSplit(served({ 7: 1 }), split)).toMatchInlineSnapshot(`
+    [
+      "web: no server with version=8 is UP: the others serve all users, until one is; then version=8 gets 5 % of the users",
+    ]
+  `);
+  const planned = splitOf(made(served({ 7: 1 }), shareOf('version=8', 0)));
+  expect(describeSplit(served({ 7: 1 }), planned)[0]).toMatchInlineSnapshot(
+    `"web: no server with version=8 is UP: the others serve all users, until one is; then version=8 gets 0 % of the users"`,
+  );
+  expect(describeSplit(served({ 8: 1 }), planned)).toMatchInlineSnapshot(`
+    [
+      "web: only servers with version=8 are UP: they serve all users, until another is; then version=8 gets 0 % of the users",
+      "\`rollcall split web --end\` ends the split",
+    ]
+  `);
+  expect(describeSplit(served({}), split)).toMatchInlineSnapshot(`
+    [
+      "web: no server is UP; version=8 gets 5 % of the users once both versions have one",
+    ]
+  `);
+  expect(describeSplit(both, undefined)).toMatchInlineSnapshot(`
+    [
+      "web: no split",
+    ]
+  `);
+});
+
+test('the list of instances says who has which users', () => {
+  const { columns, row } = withSides({ tag: 'version', value: '8', weight: 0.07, seed: 's' });
+  const shown = served({ 7: 1, 8: 1 }).instances.map((one) => [
+    columns.at(-1)!.value(one),
+    (row(one) as { side: string }).side,
+  ]);
+  expect(shown).toMatchInlineSnapshot(`
+    [
+      [
+        "others together: 99.93 %",
+        "old",
+      ],
+      [
+        "version=8: 0.07 %",
+        "new",
+      ],
+    ]
+  `);
+});
+
+test('a member that hangs does not hold up the list of instances: only one is asked', async () => {
+  // Without `admin.service`, which waits for the subscribers of each member.
+  const client = {
+    get: async () => undefined,
+    instances: async () => ({ instances: both.instances }),
+  } as unknown as Client;
+  const shown = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  try {
+    await listInstances(client, 'web', { output: 'name' });
+    expect(shown.mock.calls.flat().join('').split('\n')).toContain('v8-1');
+  } finally {
+    shown.mockRestore();
+  }
+});

@@ -1,0 +1,54 @@
+/** Goal: the table of members reads well, whatever is known of them, and fits a terminal. */
+import { expect, it } from 'vitest';
+import { statusJson } from '../../../src/cli/commands/status.js';
+import { renderTable } from '../../../src/cli/output.js';
+import { columnsOf, describeDisk, FROM_HERE } from '../../../src/cli/top/columns.js';
+import { certificateTrouble, type MemberView } from '../../../src/words/standing.js';
+
+it.each([
+  [{ disk: 'ok', diskFreeBytes: 3 * 1024 ** 3 }, '3.0 GiB free'],
+  [{ disk: 'ok', diskFreeBytes: 0 }, 'ok'],
+  [{ disk: 'stalled', diskFreeBytes: 3 * 1024 ** 3 }, 'stalled, 3.0 GiB free'],
+  [{ disk: 'stalled', diskFreeBytes: 0 }, 'stalled'],
+  [{ disk: '', diskFreeBytes: 0 }, ''],
+])('a disk %j is told as %j', (view, _summary) => {
+  expect(describeDisk(view)).toMatchSnapshot();
+});
+
+it('a certificate that ends within two weeks is told of, with the command that renews it', () => {
+  const now = Date.parse('2026-12-22T12:00:00Z');
+  const notice = (days: number) =>
+    certificateTrouble({ name: 'r1', certificateEndsAt: now + days * 86_400_000 }, now);
+  expect(notice(15)).toBeUndefined();
+  expect(notice(13)).toMatchInlineSnapshot(`
+    {
+      "remedy": "renew it, as with \`rollcall cert member r1 --renew\`",
+      "what": "its certificate ends on 2027-01-04",
+    }
+  `);
+  expect(notice(-1)?.what).toMatchInlineSnapshot(`"its certificate has ended on 2026-12-21"`);
+  expect(certificateTrouble({ name: 'r1', certificateEndsAt: 0 }, now)).toBeUndefined();
+});
+
+it('services that nobody could count are null for programs, not an empty list', () => {
+  const status = { leader: undefined } as never;
+  const none = { standing: status, members: [] };
+  expect(statusJson(none, undefined)).toMatchObject({ short: null });
+  expect(statusJson(none, [])).toMatchObject({ short: [] });
+});
+
+it('a cluster of some size fits 80 columns, with nothing cut', () => {
+  const member = { name: 'r1', address: '192.168.100.101:8655', role: 'follower' };
+  const numbers = {
+    appliedIndex: 12_345_678,
+    commitIndex: 12_345_678,
+    uptimeMs: 1e9,
+    connections: 12_000,
+  };
+  const view = { ...numbers, leader: 'r2', disk: 'ok', diskFreeBytes: 1e12 };
+  const ahead = { member: {}, view: { ...view, commitIndex: 12_400_000 } } as MemberView;
+  const own = { member, view, fromHere: 'another cluster' } as MemberView;
+  const lines = renderTable([...columnsOf([own, ahead]), FROM_HERE], [own]);
+  expect(lines[1]).toMatch(/192\.168\.100\.101:8655 {2}\S.* r2 +54322/);
+  expect(Math.max(...lines.map(({ length }) => length))).toBeLessThanOrEqual(80);
+});

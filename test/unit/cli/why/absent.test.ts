@@ -1,0 +1,54 @@
+/** Goal: whoever knows only the service learns who is missing, and why. */
+import { expect, test } from 'vitest';
+import { describeAbsent } from '../../../../src/cli/commands/why.js';
+import { departure, NOW } from './departures.js';
+
+const here = (...ids: string[]) => ({ service: 'web', here: new Set(ids) });
+
+test('who left and is not back is told once, the latest first', () => {
+  const departures = [
+    departure({ id: 'a', time: NOW - 90_000 }),
+    departure({ id: 'b', time: NOW - 80_000 }),
+    departure({ id: 'c', time: NOW - 70_000 }),
+    departure({ id: 'a', time: NOW - 60_000, reason: 'closed' }),
+  ];
+  const lines = describeAbsent({ ...here('c'), departures }, NOW);
+  expect(lines).toMatchInlineSnapshot(`
+    [
+      "1 instance of web is registered; 2 others left:",
+      "web/a left 1m ago (14:04:31): it deregistered itself or closed its session: its process was stopped, or the command that \`rollcall register\` ran has ended (session 0x14c, last attached through r2).",
+      "web/b left 1m20s ago (14:04:11): its session 0x14c expired: no sign of life for 10s, last attached through r2.",
+      "What to do about one: \`rollcall why web/a\`.",
+    ]
+  `);
+});
+
+test('nobody is missing', () => {
+  const departures = [departure({ id: 'a' })];
+  expect(describeAbsent({ ...here('a', 'b'), departures }, NOW)).toMatchInlineSnapshot(`
+    [
+      "2 instances of web are registered; whoever left is back.",
+    ]
+  `);
+  expect(describeAbsent({ ...here('a'), departures: [] }, NOW)).toMatchInlineSnapshot(`
+    [
+      "1 instance of web is registered; no instance has left lately.",
+    ]
+  `);
+});
+
+test('of hundreds the latest are told, and where to see what they have in common', () => {
+  const ids = Array.from({ length: 50 }, (_, i) => `i${i}`);
+  const departures = ids.map((id, i) => departure({ id, time: NOW - 90_000 + i * 1_000 }));
+  const lines = describeAbsent({ ...here('a'), departures }, NOW);
+  expect(lines[0]).toMatchInlineSnapshot(
+    `"1 instance of web is registered; at least 50 others left:"`,
+  );
+  expect(lines[1]).toMatch(/^web\/i49 /);
+  expect(lines.slice(11)).toMatchInlineSnapshot(`
+    [
+      "40 more left, the first 1m30s ago (14:04:01): \`rollcall events\` says what they have in common.",
+      "What to do about one: \`rollcall why web/i49\`.",
+    ]
+  `);
+});

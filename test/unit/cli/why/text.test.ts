@@ -1,0 +1,265 @@
+/** Goal: the question "why did it vanish?" gets a plain and true answer for every way to go. */
+import { describe, expect, it } from 'vitest';
+import { crowdOf, describeWhy, lostTokens, type WhyFacts } from '../../../../src/cli/commands/why.js';
+import type { AuditView, CrowdEvent, DepartureView } from '../../../../src/client/index.js';
+import { asRevision } from '../../../../src/types/ids.js';
+import { adviseOn } from '../../../../src/words/reasons.js';
+import { instance } from '../../../support/instance.js';
+import { departure, NOW, override } from './departures.js';
+
+function facts(fields: Partial<WhyFacts> = {}): WhyFacts {
+  const departures = fields.departures ?? [];
+  const record = {
+    departures: departures.length,
+    oldestTime: departures[0]?.time,
+    ids: departures.map(({ id }) => id),
+  };
+  const hints = { lostTokens: [], refusals: [] };
+  const nothing = { current: undefined, override: undefined, departures, ...hints };
+  return { service: 'web', id: 'a', ...nothing, record, ...fields };
+}
+
+function here(joinedTime: number, revision: number): WhyFacts['current'] {
+  const fields = { id: 'a', revision: asRevision(revision), createRevision: asRevision(revision) };
+  return { instance: instance(fields), joinedTime, changedTime: joinedTime, session: 400 };
+}
+
+describe('an instance that is STARTING', () => {
+  it.each(['connection refused', undefined])('has a reason: %s', (refusal) => {
+    const starting = { refusal, registrar: 'rollcall register pid 7 on host1' };
+    const current = { ...here(NOW, 5000)!, starting };
+    const [, line] = describeWhy(facts({ current }), NOW);
+    expect(line).toMatchSnapshot();
+    expect(line).toContain('rollcall register pid 7 on host1');
+  });
+});
+
+it('an instance whose node names a place that is none is told so', () => {
+  const { instance: found, ...rest } = here(NOW, 5000)!;
+  const current = { ...rest, instance: { ...found, address: 'fe80::1%eth0' } };
+  const [, line] = describeWhy(facts({ current }), NOW);
+  expect(line).toMatchInlineSnapshot(
+    `"It is DOWN because callers cannot reach what its node names: address "fe80::1%eth0": a zone means nothing to others; write an address without one."`,
+  );
+});
+
+type Case = readonly [DepartureView['reason'], Partial<DepartureView>];
+
+const REASONS: readonly Case[] = [
+  ['closed', {}],
+  ['disconnected', {}],
+  ['expired', {}],
+  ['deregistered', {}],
+  ['deregistered', { who: 'ann@ops1', why: 'bad build' }],
+  ['deregistered', { who: 'ann@ops1' }],
+  ['deregistered', { session: 0, member: '' }],
+  ['revoked', { who: 'ann@ops1', why: 'runaway' }],
+  ['restored', {}],
+];
+
+describe('an instance that left', () => {
+  it.each(REASONS)('as %s %j is told so, with advice', (reason, fields) => {
+    const left = departure({ reason, ...fields });
+    const lines = describeWhy(facts({ departures: [left] }), NOW);
+    expect(lines).toMatchSnapshot();
+    expect(lines[3]).toContain(adviseOn(left));
+    expect(adviseOn(left).length).toBeGreaterThan(20);
+  });
+
+  it('for each reason is told in other words, with other advice', () => {
+    const reasons = [
+      'closed',
+      'disconnected',
+      'expired',
+      'revoked',
+      'replaced',
+      'restored',
+    ] as const;
+    const told = reasons.map((reason) => {
+      return describeWhy(facts({ departures: [departure({ reason })] }), NOW)[1];
+    });
+    expect(new Set(told).size).toBe(reasons.length);
+    const advice = reasons.map((reason) => adviseOn(departure({ reason })));
+    expect(new Set(advice).size).toBe(reasons.length);
+  });
+
+  it('for a reason of a newer member is told by its name', () => {
+    const left = departure({ reason: 'abducted' as 'closed' });
+    const lines = describeWhy(facts({ departures: [left] }), NOW);
+    expect(lines[1]).toContain('abducted');
+    expect(lines[3]).toMatchInlineSnapshot(
+      `"Advice: the member is newer than this command: upgrade it."`,
+    );
+  });
+
+  it('and came back is registered, and how long it was away is said', () => {
+    const current = here(NOW - 191_000, 5320);
+    const lines = describeWhy(facts({ departures: [departure()], current }), NOW);
+    expect(lines[0]).toMatchInlineSnapshot(
+      `"web/a is registered: UP at 127.0.0.1:41873, for 3m11s (since 14:02:20), revision 5320; session 0x190."`,
+    );
+    expect(lines.slice(1)).toMatchInlineSnapshot(`
+      [
+        "It left 3m20s ago (14:02:11), revision 5312: its session 0x14c expired: no sign of life for 10s, last attached through r2.",
+        "It came back 9s later, at 14:02:20.",
+      ]
+    `);
+  });
+
+  it('and came back needs no advice about that, unless it comes and goes', () => {
+    const current = here(NOW - 1_000, 5320);
+    const advised = (departures: DepartureView[]) =>
+      describeWhy(facts({ departures, current }), NOW).join('\n').includes(adviseOn(departure()));
+    expect(advised([departure()])).toBe(false);
+    expect(advised([departure(), departure(), departure()])).toBe(true);
+  });
+
+  it('that registered anew itself accuses nobody', () => {
+    const current = here(NOW - 500_000, 4000);
+    const left = departure({ reason: 'replaced', who: '10.0.0.5:8080' });
+    const lines = describeWhy(facts({ departures: [left], current }), NOW);
+    expect(lines[1]).toMatchInlineSnapshot(
+      `"It was replaced 3m20s ago (14:02:11), revision 5312: it registered anew from the same address and port."`,
+    );
+    expect(lines.at(-1)).toMatchInlineSnapshot(
+      `"Advice: this is normal if its process was restarted, or could not reach the cluster for longer than its session timeout."`,
+    );
+  });
+
+  it('with its id taken over was replaced, and its place was kept', () => {
+    const current = here(NOW - 500_000, 4000);
+    const left = departure({ reason: 'replaced', who: '10.0.0.6:8080' });
+    const lines = describeWhy(facts({ departures: [left], current }), NOW);
+    expect(lines).toMatchInlineSnapshot(`
+      [
+        "web/a is registered: UP at 127.0.0.1:41873, for 8m20s (since 13:57:11), revision 4000; session 0x190.",
+        "It was replaced 3m20s ago (14:02:11), revision 5312: another registration (at 10.0.0.6:8080) took its id.",
+        "Its place in the order was kept.",
+        "Advice: if both should run, two processes use the id a: give each its own with --id.",
+      ]
+    `);
+  });
+
+  it('three times within the hour flaps; replacements do not count', () => {
+    const times = [3_000_000, 200_000, 100_000].map((ago) => NOW - ago);
+    const reasons = ['expired', 'disconnected', 'expired'] as const;
+    const departures = times.map((time, i) => departure({ time, reason: reasons[i]! }));
+    const lines = describeWhy(facts({ departures }), NOW);
+    expect(lines).toMatchInlineSnapshot(`
+      [
+        "web/a is not registered.",
+        "It left 1m40s ago (14:03:51), revision 5312: its session 0x14c expired: no sign of life for 10s, last attached through r2.",
+        "It was at 10.0.0.5:8080, and had joined at revision 4000.",
+        "Advice: its process, machine or network was stuck: look at 10.0.0.5:8080 for long pauses (a stopped process, garbage collection, a suspended machine) or a broken network; a longer --session-timeout tolerates longer pauses.",
+        "It flaps: it left 3 times within 50m (2 expired, 1 disconnected).",
+      ]
+    `);
+    const calm = [departures[0]!, departures[1]!, departure({ reason: 'replaced' })];
+    expect(describeWhy(facts({ departures: calm }), NOW)).toMatchInlineSnapshot(`
+      [
+        "web/a is not registered.",
+        "It was replaced 3m20s ago (14:02:11), revision 5312: another registration took its id.",
+        "It was at 10.0.0.5:8080, and had joined at revision 4000.",
+        "Advice: if both should run, two processes use the id a: give each its own with --id.",
+      ]
+    `);
+    const old = departures.map((one) => ({ ...one, time: one.time - 3_600_000 }));
+    expect(describeWhy(facts({ departures: old }), NOW)).toMatchInlineSnapshot(`
+      [
+        "web/a is not registered.",
+        "It left 1h1m ago (13:03:51), revision 5312: its session 0x14c expired: no sign of life for 10s, last attached through r2.",
+        "It was at 10.0.0.5:8080, and had joined at revision 4000.",
+        "Advice: its process, machine or network was stuck: look at 10.0.0.5:8080 for long pauses (a stopped process, garbage collection, a suspended machine) or a broken network; a longer --session-timeout tolerates longer pauses.",
+      ]
+    `);
+  });
+});
+
+describe('a server whose token was taken away', () => {
+  const entry = (subject: string, revision: number): AuditView => {
+    const by = { who: 'ann@ops1', why: '', time: NOW };
+    return { action: 'access', subject, revision: asRevision(revision), ...by };
+  };
+  const made = entry('token web', 3_000);
+  const left = departure({ createRevision: 4_000, revision: 5_312 });
+
+  it.each([
+    ['revoked', entry('token web removed', 5_000)],
+    ['replaced', entry('token web', 5_000)],
+  ])('is not taken for one that was stuck: %s', (_, loss) => {
+    const found = lostTokens([entry('token shop removed', 5_001), loss, made], left);
+    expect(found.map(({ revision }) => revision)).toEqual([5_001, 5_000]);
+    const lines = describeWhy(facts({ departures: [left], lostTokens: found }), NOW);
+    expect(lines[3]).toMatchSnapshot();
+  });
+
+  it('is not assumed for tokens that were new, or taken away before or after', () => {
+    expect(lostTokens([entry('token shop', 5_000), made], left)).toEqual([]);
+    const anew = [entry('token web', 5_000), entry('token web removed', 3_500), made];
+    expect(lostTokens(anew, left)).toEqual([]);
+    expect(lostTokens([entry('token web removed', 6_000), made], left)).toEqual([]);
+    expect(lostTokens([entry('token web removed', 3_900), made], left)).toEqual([]);
+  });
+});
+
+describe("an operator's word", () => {
+  it('that keeps it off is told with who, why, how long and how to lift it', () => {
+    const word = override({ action: 'deregister' });
+    const lines = describeWhy(facts({ override: word, departures: [departure()] }), NOW);
+    expect(lines[1]).toMatchInlineSnapshot(
+      `"An operator keeps it from registering, until 14:15:31 (10m) (ann@ops1, "new disk", revision 5400); undo it with \`rollcall undrain web/a\`."`,
+    );
+  });
+
+  it('that drains it shows in its state', () => {
+    const current = here(NOW - 191_000, 5320);
+    const lines = describeWhy(facts({ override: override({ until: 0 }), current }), NOW);
+    expect(lines[0]).toMatchInlineSnapshot(
+      `"web/a is registered: DRAINING by an operator at 127.0.0.1:41873; its own state is UP, for 3m11s (since 14:02:20), revision 5320; session 0x190."`,
+    );
+    expect(lines[1]).toContain('`rollcall undrain`');
+  });
+});
+
+it('of one that never left, how far the record reaches is said', () => {
+  const current = here(NOW - 1_000, 5320);
+  const record = { departures: 12, oldestTime: NOW - 7_200_000, ids: [] };
+  const lines = describeWhy(facts({ current, record }), NOW);
+  expect(lines[1]).toMatchInlineSnapshot(
+    `"The record of web keeps the last 50 registrations that ended; it holds 12, the oldest of 2h ago."`,
+  );
+});
+
+describe('one that left with a crowd, of which no departure is recorded', () => {
+  const crowd: CrowdEvent = {
+    ...{ type: 'lost', time: NOW - 200_000, until: NOW - 197_000, revision: asRevision(900) },
+    ...{ count: 200, names: ['web/a'], sample: 200, isPartial: false },
+    shares: [
+      { trait: 'service', value: 'web', count: 200 },
+      { trait: 'reason', value: 'disconnected', count: 200 },
+      { trait: 'zone', value: 'b', count: 200 },
+    ],
+  };
+
+  it('is told when, why and with how many', () => {
+    const lines = describeWhy(facts({ crowd }), NOW);
+    expect(lines.slice(0, 3)).toMatchInlineSnapshot(`
+      [
+        "web/a is not registered.",
+        "It was lost 3m20s ago (14:02:11), with 199 others within 3s: zone b; disconnected; web.",
+        "What else happened then: \`rollcall events --since 5m\`.",
+      ]
+    `);
+  });
+
+  it('is found in the answers of members that know it, also of those that tell of all crowds', () => {
+    const earlier = { ...crowd, time: NOW - 900_000, until: NOW - 900_000, count: 1 };
+    const part = { ...crowd, count: 80 };
+    const all = [{ ...crowd, names: ['web/b'] }, { ...crowd, type: 'joined' } as const, earlier];
+    const answers = [[part], [crowd], all, []].map((events, i) => {
+      return { member: `r${i}`, since: 0, events };
+    });
+    expect(crowdOf('web/a', answers)).toEqual(crowd);
+    expect(crowdOf('web/c', answers)).toBeUndefined();
+  });
+});

@@ -1,0 +1,52 @@
+/**
+ * Goal: who asks for a session until there is one leaves no more behind than were asked for at once. What was asked
+ * for in vain may yet be opened, when the members come to it, and would stand for as long as its timeout.
+ */
+import { expect, onTestFinished, test } from 'vitest';
+import { RollcallClient } from '../../../src/client/client.js';
+import { Endpoints } from '../../../src/client/core/endpoints.js';
+import { Dials } from '../../../src/client/core/links.js';
+import { systemEntropy } from '../../../src/client/core/random.js';
+import { clientTerms } from '../../../src/client/options.js';
+import { A, failure } from '../../support/client/connection-setup.js';
+import { firstChoice, TestTime } from '../../support/client/test-time.js';
+import { TwinCluster, type TwinMember } from '../../support/client/twin.js';
+
+function setUp() {
+  const cluster = new TwinCluster([A]);
+  const time = new TestTime();
+  const machine = { addresses: () => [], waysTo: async () => [] };
+  const parts = { open: cluster.open, time, entropy: systemEntropy, dials: new Dials(), machine };
+  const client = new RollcallClient(
+    { ...parts, endpoints: new Endpoints([A], firstChoice), random: firstChoice },
+    clientTerms({ timeoutMs: 1_000 }),
+  );
+  onTestFinished(async () => {
+    await Promise.all([client.close(), time.advance(5_000)]);
+  });
+  return { cluster, time, client };
+}
+
+/** Each may become a session: the member took it. */
+function secretsAsked({ frames }: TwinMember): Set<string> {
+  const operations = frames.flatMap((frame) => frame.operations ?? []);
+  const opens = operations.flatMap(({ open }) => open ?? []);
+  return new Set(opens.map(({ secret }) => Buffer.from(secret).toString('hex')));
+}
+
+test.each([1, 3])('%i at once, asked for until there is a leader', async (count) => {
+  const { cluster, time, client } = setUp();
+  cluster.member(A).hasNoLeader = true;
+  for (let attempt = 0; attempt < 20; attempt++) {
+    const asked = Array.from({ length: count }, () => failure(client.session()));
+    await time.advance(1_100);
+    expect((await Promise.all(asked)).map(({ code }) => code)).toEqual(
+      Array(count).fill('TIMEOUT'),
+    );
+  }
+  cluster.member(A).hasNoLeader = false;
+  const opened = Promise.all(Array.from({ length: count }, () => client.session()));
+  await time.advance(900);
+  expect(new Set((await opened).map(({ id }) => id)).size).toBe(count);
+  expect(secretsAsked(cluster.member(A)).size).toBe(count);
+});

@@ -1,0 +1,167 @@
+/**
+ * What holds for every policy: bad lists are defined, nobody who may be picked is starved, shares follow the
+ * weights, and any sequence of changes is survived.
+ */
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import type { BalancerName } from '../../../../src/client/api/balancing.js';
+import type { Pick } from '../../../../src/client/balancers/balancer.js';
+import { createPolicy, isPolicyName } from '../../../../src/client/balancers/policies.js';
+import { POLICY_NAMES } from '../../../../src/types/settings.js';
+import {
+  countsOf,
+  deviations,
+  equals,
+  idOf,
+  Lists,
+  numbered,
+  picksOf,
+  seeded,
+  terms,
+} from './support.js';
+
+const many = equals(20_000);
+const names = POLICY_NAMES;
+
+function pickerOf(name: BalancerName, picks: readonly Pick[], boundedLoad = 125) {
+  return createPolicy(name, terms({ boundedLoad })).picker(picks);
+}
+
+/** Who may be picked by weight: those that have one, or all. */
+function usable(picks: readonly Pick[]): Set<string> {
+  const weighted = picks.filter(({ weight }) => weight > 0);
+  return new Set((weighted.length > 0 ? weighted : picks).map(({ instance }) => instance.id));
+}
+
+const badWeights = fc.oneof(
+  fc.constantFrom(0, -1, Number.NaN, 1e9, Number.POSITIVE_INFINITY, 1, 100, 1e-9, 5e-324, 1.7e308),
+  fc.double(),
+);
+const someIds = fc.constantFrom(...numbered(12));
+const lists = fc.array(fc.tuple(someIds, badWeights), { maxLength: 16 });
+const requests = fc.record(
+  { exclude: fc.array(someIds, { maxLength: 14 }), key: fc.string() },
+  { requiredKeys: [] },
+);
+
+test('names are known, and others are not', () => {
+  expect(names).toHaveLength(7);
+  expect(isPolicyName('toString')).toBe(false);
+});
+
+describe.each(names)('%s', (name) => {
+  test('picks nothing from nothing, and the only one from one', () => {
+    expect(pickerOf(name, []).pick()).toBeUndefined();
+    expect(pickerOf(name, []).pick({ key: 'k', exclude: ['a'] })).toBeUndefined();
+    expect(idOf(pickerOf(name, picksOf({ a: 0 })).pick({ key: 'k' }))).toBe('a');
+  });
+
+  test('picks whoever may be picked, whatever the weights and however often an id comes', () => {
+    const property = fc.property(lists, fc.array(requests, { maxLength: 20 }), (list, asked) => {
+      const picks = new Lists().entries(list);
+      const picker = pickerOf(name, picks);
+      const allowed = usable(picks);
+      for (const request of asked) {
+        const pick = picker.pick(request);
+        const left = [...allowed].filter((id) => request.exclude?.includes(id) !== true);
+        if (left.length === 0) expect(pick).toBeUndefined();
+        else expect(left).toContain(idOf(pick));
+        if (pick !== undefined) pick.load.active++;
+      }
+    });
+    fc.assert(property, { seed: 7, numRuns: 100 });
+  });
+
+  test('survives any sequence of changes of the list, and picks from the latest alone', () => {
+    const steps = fc.array(fc.tuple(lists, fc.array(requests, { maxLength: 6 })), { maxLength: 8 });
+    const property = fc.property(steps, (sequence) => {
+      const view = new Lists();
+      const policy = createPolicy(name, terms({ boundedLoad: 125 }));
+      for (const [list, asked] of sequence) {
+        const picks = view.entries(list);
+        const picker = policy.picker(picks);
+        for (const request of asked) {
+          const pick = picker.pick(request);
+          if (pick === undefined) continue;
+          if (!picks.includes(pick)) expect.fail(`picked what is not in the list: ${idOf(pick)}`);
+          pick.load.active += 1;
+        }
+        for (const { load } of picks) load.active = Math.max(0, load.active - 1);
+      }
+    });
+    fc.assert(property, { seed: 7, numRuns: 100 });
+  });
+
+  test('leaves out what is excluded, and picks nothing when everybody is', () => {
+    const picks = picksOf({ a: 100, b: 10_000, c: 100 });
+    const picker = pickerOf(name, picks);
+    for (let i = 0; i < 200; i++) {
+      expect(idOf(picker.pick({ exclude: ['b', 'c'] }))).toBe('a');
+      expect(idOf(picker.pick({ exclude: ['b', 'c'], key: `k${i}` }))).toBe('a');
+    }
+    expect(picker.pick({ exclude: ['a', 'b', 'c'] })).toBeUndefined();
+    const many = pickerOf(name, equals(100));
+    expect(idOf(many.pick({ exclude: numbered(99) }))).toBe('i99');
+  });
+
+  test('gives nothing to a weight of 0 while others have more, and to everyone when nobody has', () => {
+    const some = countsOf(pickerOf(name, picksOf({ a: 0, b: 1 })), 100);
+    expect([...some]).toEqual([['b', 100]]);
+    const none = countsOf(pickerOf(name, picksOf({ a: 0, b: 0 })), 100);
+    expect([...none.keys()].sort()).toEqual(['a', 'b']);
+  });
+
+  test('reaches each of 20 000', () => {
+    const picker = pickerOf(name, many, Number.POSITIVE_INFINITY);
+    const seen = new Set<string>();
+    const last = name === 'rendezvous' ? 300 : 40_000;
+    for (let i = 0; i < last; i++) seen.add(picker.pick()!.instance.id);
+    const chance = 1 - (1 - 1 / 20_000) ** last;
+    expect(seen.size / 20_000 / chance).toBeGreaterThan(0.95);
+  });
+
+  test('starves nobody of ten', () => {
+    const counts = countsOf(pickerOf(name, equals(10)), 1_000);
+    expect(counts.size).toBe(10);
+    expect(Math.min(...counts.values())).toBeGreaterThan(50);
+  });
+});
+
+describe.each(names.filter((name) => name !== 'round-robin'))(
+  '%s, while nobody is busy',
+  (name) => {
+    test('spreads by weight', () => {
+      const weights = { a: 100, b: 300, c: 50, d: 1, e: 1000 };
+      const [picks, trials, total] = [picksOf(weights), 50_000, 1451];
+      const counts = countsOf(pickerOf(name, picks, Number.POSITIVE_INFINITY), trials);
+      for (const [id, weight] of Object.entries(weights)) {
+        // The ring's points are placed by chance, too: shares are off by a few per cent.
+        const slack = name === 'ring-hash' ? 10 : 4.5;
+        expect(deviations(counts.get(id)!, trials, weight / total)).toBeLessThan(slack);
+      }
+    });
+
+    test('lets a weight of a thousand millionth of another be', () => {
+      const counts = countsOf(pickerOf(name, picksOf({ a: 1e9, b: 1 })), 1_000);
+      expect(counts.get('a')).toBeGreaterThan(998);
+    });
+  },
+);
+
+/** `ring-hash` begins anywhere on its ring at each pick, `round-robin` knows no weights. */
+describe.each(names.filter((name) => name !== 'round-robin' && name !== 'ring-hash'))(
+  '%s, of many callers with few requests each',
+  (name) => {
+    test('adds up to the same shares from the first turn on', () => {
+      const [weights, callers] = [{ a: 100, b: 300 }, 2_000];
+      const picks = picksOf(weights);
+      const counts = [0, 0, 0];
+      for (let seed = 1; seed <= callers; seed++) {
+        const policy = createPolicy(name, terms({ random: seeded(seed * 7_919) }));
+        const picker = policy.picker(picks);
+        for (const turn of counts.keys()) if (idOf(picker.pick()) === 'b') counts[turn]!++;
+      }
+      for (const count of counts) expect(deviations(count, callers, 3 / 4)).toBeLessThan(4.5);
+    });
+  },
+);

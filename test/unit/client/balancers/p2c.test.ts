@@ -1,0 +1,88 @@
+/** Two choices: evenness under load, shares by weight, and what hangs is left alone. */
+import { describe, expect, test } from 'vitest';
+import type { Pick, Picker } from '../../../../src/client/balancers/balancer.js';
+import { createP2c } from '../../../../src/client/balancers/p2c.js';
+import { countsOf, equals, idOf, picksOf, seeded, terms } from './support.js';
+
+function pickerOf(picks: readonly Pick[]): Picker {
+  return createP2c(terms()).picker(picks);
+}
+
+/** So many requests are always under way; which ends next is chance. How many each instance has, on average. */
+function meanActive(picks: readonly Pick[], concurrency: number): number[] {
+  const picker = pickerOf(picks);
+  const random = seeded(9);
+  const underWay = Array.from({ length: concurrency }, () => begun(picker));
+  const sums = picks.map(() => 0);
+  const rounds = 20_000;
+  for (let round = 0; round < rounds; round++) {
+    const ended = random.below(concurrency);
+    underWay[ended]!.load.active--;
+    underWay[ended] = begun(picker);
+    for (let i = 0; i < picks.length; i++) sums[i]! += picks[i]!.load.active;
+  }
+  return sums.map((sum) => sum / rounds);
+}
+
+function begun(picker: Picker): Pick {
+  const pick = picker.pick()!;
+  pick.load.active++;
+  return pick;
+}
+
+describe('p2c', () => {
+  test('evens out requests under way', () => {
+    const picks = equals(10);
+    const picker = pickerOf(picks);
+    for (let i = 0; i < 1_000; i++) begun(picker);
+    const active = picks.map(({ load }) => load.active);
+    expect(Math.max(...active) - Math.min(...active)).toBeLessThanOrEqual(4);
+  });
+
+  test('takes the idle one of two, however the draws fall', () => {
+    const picks = picksOf({ hangs: 100, well: 100 });
+    picks[0]!.load.active = 1;
+    const picker = pickerOf(picks);
+    expect([...countsOf(picker, 1_000)]).toEqual([['well', 1_000]]);
+  });
+
+  test('gives one of ten that hangs next to nothing', () => {
+    const picks = equals(10);
+    picks[3]!.load.active = 50;
+    expect(countsOf(pickerOf(picks), 10_000).get('i3')).toBeUndefined();
+  });
+
+  test('leaves a heavy one that hangs to the light ones', () => {
+    const picks = picksOf({ hangs: 300, well: 100 });
+    picks[0]!.load.active = 100;
+    expect([...countsOf(pickerOf(picks), 1_000)]).toEqual([['well', 1_000]]);
+  });
+
+  test('does not leave a heavy one for a light one because of a few requests', () => {
+    const picks = picksOf({ heavy: 100, light: 1 });
+    picks[0]!.load.active = 20;
+    expect(countsOf(pickerOf(picks), 10_000).get('light')).toBeLessThan(400);
+  });
+
+  test('keeps requests under way in proportion to weights', () => {
+    const weights = { a: 100, b: 200, c: 400 };
+    const [a, b, c] = meanActive(picksOf(weights), 70);
+    expect(a).toBeGreaterThan(8);
+    expect(a).toBeLessThan(12);
+    expect(b).toBeGreaterThan(17);
+    expect(b).toBeLessThan(23);
+    expect(c).toBeGreaterThan(36);
+    expect(c).toBeLessThan(44);
+  });
+
+  test('compares among those who are left when others are excluded', () => {
+    const picks = picksOf({ a: 100, busy: 100, b: 100 });
+    picks[1]!.load.active = 9;
+    picks[0]!.load.active = 1;
+    const picker = pickerOf(picks);
+    for (let i = 0; i < 100; i++) expect(idOf(picker.pick({ exclude: ['b'] }))).not.toBe('b');
+    const counts = { a: 0, busy: 0 };
+    for (let i = 0; i < 1_000; i++) counts[idOf(picker.pick({ exclude: ['b'] })) as 'a']++;
+    expect(counts.busy).toBeLessThan(600);
+  });
+});

@@ -1,0 +1,24 @@
+/** Chance by weight: with some left out, the others share by theirs. */
+import { describe, expect, test } from 'vitest';
+import { createRandom } from '../../../../src/client/balancers/policies.js';
+import { deviations, idsOf, Lists, numbered, picksOf, terms } from './support.js';
+
+describe('random', () => {
+  test('lets those who are left share by weight when others are excluded', () => {
+    const picker = createRandom(terms()).picker(picksOf({ a: 1, b: 3, c: 4 }));
+    const ids = idsOf(picker, 20_000, { exclude: ['c'] });
+    expect(deviations(ids.filter((id) => id === 'b').length, 20_000, 0.75)).toBeLessThan(4.5);
+  });
+
+  test('does so when nearly everybody is, and a search has to find them', () => {
+    const view = new Lists();
+    const picks = view.entries([
+      ...numbered(500).map((id) => [id, 9] as const),
+      ['a', 1],
+      ['b', 3],
+    ]);
+    const picker = createRandom(terms()).picker(picks);
+    const ids = idsOf(picker, 4_000, { exclude: numbered(500) });
+    expect(deviations(ids.filter((id) => id === 'b').length, 4_000, 0.75)).toBeLessThan(4.5);
+  });
+});

@@ -1,0 +1,100 @@
+/** The ring: how many points, the same for everyone in any order, and a change that costs no new ring. */
+import { describe, expect, test } from 'vitest';
+import type { Pick } from '../../../../src/client/balancers/balancer.js';
+import { placeOn, type Ring, Rings } from '../../../../src/client/balancers/keyed.js';
+import { equals, Lists, picksOf } from './support.js';
+
+function ringOf(picks: readonly Pick[]): Ring {
+  return new Rings().next(picks);
+}
+
+/** Who owns each point, by id. */
+function ownersOf({ owners }: Ring, picks: readonly Pick[]): string[] {
+  return Array.from(owners, (owner) => picks[owner]!.instance.id);
+}
+
+/** Compared by hand: an assertion on so many numbers takes seconds. */
+function areSame(some: ArrayLike<unknown>, others: ArrayLike<unknown>): boolean {
+  if (some.length !== others.length) return false;
+  for (let i = 0; i < some.length; i++) if (some[i] !== others[i]) return false;
+  return true;
+}
+
+function ties({ points }: Ring): number {
+  let count = 0;
+  for (let i = 1; i < points.length; i++) if (points[i] === points[i - 1]) count++;
+  return count;
+}
+
+describe('the ring', () => {
+  test.each([1, 2, 3, 10, 64, 65, 300, 5_000, 20_000])('has enough points for %i', (count) => {
+    const { points, owners } = ringOf(equals(count));
+    expect(points.length).toBeGreaterThanOrEqual(1_000);
+    expect(points.length).toBeLessThanOrEqual(33_500);
+    expect(areSame(points, points.slice().sort())).toBe(true);
+    expect(new Set(owners).size).toBe(count);
+  });
+
+  test('has points by weight, and as many whatever unit the weights are in', () => {
+    const points = (unit: number): number[] => {
+      const { owners } = ringOf(picksOf({ a: unit, b: 2 * unit, c: unit / 2 }));
+      return [0, 1, 2].map((place) => owners.filter((owner) => owner === place).length);
+    };
+    for (const unit of [1e-6, 0.1, 1, 37, 100, 1e9, 1e15]) {
+      const [a, b, c] = points(unit);
+      expect(b! / a!).toBeCloseTo(2, 1);
+      expect(a! / c!).toBeCloseTo(2, 1);
+      expect(a! + b! + c!).toBeGreaterThan(1_000);
+      expect(a! + b! + c!).toBeLessThan(12_000);
+    }
+  });
+
+  test('is the same in any order of the list, equal points included', () => {
+    let equal = 0;
+    for (let cluster = 0; cluster < 24; cluster++) {
+      const picks = new Lists().equal(64, `cluster-${cluster}-`);
+      const reversed = picks.toReversed();
+      const [here, there] = [ringOf(picks), ringOf(reversed)];
+      expect(areSame(there.points, here.points)).toBe(true);
+      expect(areSame(ownersOf(there, reversed), ownersOf(here, picks))).toBe(true);
+      equal += ties(here);
+    }
+    expect(equal).toBeGreaterThan(0);
+  });
+
+  test('of 20 000, changed again and again, is the one that is made anew', () => {
+    const view = new Lists();
+    const all = view.equal(20_000);
+    const rings = new Rings();
+    rings.next(all);
+    rings.next(all.toSpliced(7, 1));
+    const picks = all.toSpliced(15_000, 3).toSpliced(0, 1);
+    const changed = rings.next(picks);
+    const anew = ringOf(picks);
+    expect(areSame(changed.points, anew.points)).toBe(true);
+    expect(areSame(changed.owners, anew.owners)).toBe(true);
+  });
+
+  test('moves at most twice the share of one of 300, where points have to be shared', () => {
+    const picks = equals(300);
+    const [before, after] = [ringOf(picks), ringOf(picks.slice(1))];
+    let moved = 0;
+    for (let key = 0; key < 50_000; key++) {
+      const hash = key * 85_899;
+      const old = picks[before.owners[placeOn(before, hash)]!]!;
+      if (old !== picks[after.owners[placeOn(after, hash)]! + 1]!) moved++;
+    }
+    expect((moved / 50_000) * 300).toBeLessThan(2.5);
+  });
+
+  test('takes the first point at or after a hash, and the first of all after the last', () => {
+    const ring = {
+      points: Uint32Array.of(5, 10, 10, 4_000_000_000),
+      owners: Int32Array.of(0, 1, 2, 3),
+    };
+    const asked = [0, 5, 6, 10, 11, 4_000_000_000, 4_000_000_001].map((hash) =>
+      placeOn(ring, hash),
+    );
+    expect(asked).toEqual([0, 0, 1, 1, 3, 3, 0]);
+  });
+});

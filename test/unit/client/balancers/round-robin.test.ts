@@ -1,0 +1,72 @@
+/** Turns: everyone has one a round, and a change of the list does not begin the round anew. */
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { createRoundRobin } from '../../../../src/client/balancers/round-robin.js';
+import { countsOf, equals, idsOf, Lists, numbered, picksOf, terms } from './support.js';
+
+const first = terms({ random: { below: () => 0 } });
+const ids = numbered(8);
+
+describe('round robin', () => {
+  test('goes around in the order of the list, whatever the weights', () => {
+    const picker = createRoundRobin(first).picker(picksOf({ a: 300, b: 100, c: 1 }));
+    expect(idsOf(picker, 7).join('')).toBe('abcabca');
+  });
+
+  test('starts at a random place', () => {
+    const last = terms({ random: { below: (bound) => bound - 1 } });
+    expect(idsOf(createRoundRobin(last).picker(equals(3)), 2)).toEqual(['i2', 'i0']);
+  });
+
+  test('passes over who is excluded', () => {
+    const picker = createRoundRobin(first).picker(picksOf({ a: 1, b: 1, c: 1 }));
+    expect(idsOf(picker, 4, { exclude: ['b'] }).join('')).toBe('acac');
+  });
+
+  test('goes on where it was when somebody joins or leaves', () => {
+    const view = new Lists();
+    const policy = createRoundRobin(first);
+    expect(idsOf(policy.picker(view.of({ a: 1, b: 1, c: 1, d: 1 })), 2).join('')).toBe('ab');
+    expect(idsOf(policy.picker(view.of({ b: 1, c: 1, d: 1, e: 1 })), 2).join('')).toBe('cd');
+    expect(idsOf(policy.picker(view.of({ b: 1, d: 1 })), 3).join('')).toBe('bdb');
+  });
+
+  test('goes on with the next who is still there when the next one leaves', () => {
+    const view = new Lists();
+    const policy = createRoundRobin(first);
+    idsOf(policy.picker(view.of({ a: 1, b: 1, c: 1, d: 1 })), 1);
+    expect(idsOf(policy.picker(view.of({ a: 1, d: 1 })), 2).join('')).toBe('da');
+    expect(idsOf(policy.picker(view.of({ x: 1, y: 1 })), 2).join('')).toBe('xy');
+  });
+
+  test('gives everyone who stays a turn between two turns of another, whatever changes', () => {
+    const changes = fc.array(fc.tuple(fc.subarray(ids, { minLength: 1 }), fc.nat(5)));
+    const property = fc.property(changes, (sequence) => {
+      const view = new Lists();
+      const policy = createRoundRobin(terms());
+      const since = new Map<string, Set<string>>();
+      let before: readonly string[] = [];
+      for (const [list, turns] of sequence) {
+        const picker = policy.picker(view.entries(list.map((id) => [id, 1])));
+        // Who was away, or has just come, waits until the round is at its place.
+        for (const seen of since.values()) {
+          for (const id of ids) if (!list.includes(id) || !before.includes(id)) seen.add(id);
+        }
+        before = list;
+        for (const id of idsOf(picker, turns)) {
+          const missed = since.has(id) ? list.filter((each) => !since.get(id)!.has(each)) : [];
+          expect(missed).toEqual([]);
+          for (const seen of since.values()) seen.add(id);
+          since.set(id, new Set([id]));
+        }
+        for (const id of ids) if (!list.includes(id)) since.delete(id);
+      }
+    });
+    fc.assert(property, { seed: 3, numRuns: 300 });
+  });
+
+  test('is exactly even', () => {
+    const counts = countsOf(createRoundRobin(terms()).picker(equals(7)), 700);
+    expect([...counts.values()]).toEqual(new Array(7).fill(100));
+  });
+});

@@ -1,0 +1,253 @@
+/** Which instances are a caller's own: who else has them, what a change moves, and who stands in for whom. */
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { type Candidate, choose, type LayerTerms } from '../../../../src/client/balancers/layers.js';
+import { Loads } from '../../../../src/client/balancers/loads.js';
+import { subsetOf } from '../../../../src/client/balancers/subset.js';
+import { hash32 } from '../../../../src/types/hash.js';
+import type { Instance } from '../../../../src/types/instance.js';
+import { instance } from '../../../support/instance.js';
+
+const CALLER = 7;
+const TERMS = {
+  ...{ failover: undefined, panicPercent: 50, zone: '', overprovisioning: 140 },
+  subset: 20,
+} satisfies LayerTerms & { subset: number };
+type Terms = LayerTerms & { readonly subset: number };
+const loads = new Loads();
+
+function candidates(count: number, told: (i: number) => Partial<Instance> = () => ({})) {
+  return Array.from({ length: count }, (_, i): Candidate => {
+    const found = instance({ id: `i${i}`, ...told(i) });
+    const { id, weight } = found;
+    return { instance: found, load: loads.loadOf(id), weight, isUsable: true, isOnTrial: false };
+  });
+}
+
+function layered(list: readonly Candidate[], changes: Partial<Terms> = {}, caller = CALLER) {
+  const terms = { ...TERMS, ...changes };
+  return choose(subsetOf(list, terms, caller), terms);
+}
+
+function called(list: readonly Candidate[], changes: Partial<Terms> = {}, caller = CALLER) {
+  return layered(list, changes, caller).picks.map((pick) => pick.instance.id);
+}
+
+/** With these found unfit. */
+function without(list: readonly Candidate[], ids: readonly string[]): Candidate[] {
+  return list.map((each) => (ids.includes(each.instance.id) ? { ...each, isUsable: false } : each));
+}
+
+describe('all servers have about as many callers', () => {
+  function callersOf(servers: number, callers: number, subset: number): number[] {
+    const list = candidates(servers);
+    const counts = new Map(list.map(({ instance: { id } }) => [id, 0]));
+    for (let i = 0; i < callers; i++) {
+      for (const id of called(list, { subset }, hash32(`caller ${i}`)))
+        counts.set(id, counts.get(id)! + 1);
+    }
+    return [...counts.values()].sort((a, b) => a - b);
+  }
+
+  /** As far apart as by chance, which is the least for callers that do not know of each other: √(n p (1 − p)). */
+  test.each([
+    { servers: 200, callers: 500, subset: 20, least: 35, most: 70, deviation: 6.4, chance: 6.7 },
+    {
+      servers: 200,
+      callers: 5_000,
+      subset: 20,
+      least: 439,
+      most: 550,
+      deviation: 21.5,
+      chance: 21.2,
+    },
+    { servers: 1_000, callers: 1_000, subset: 20, least: 7, most: 35, deviation: 4.5, chance: 4.4 },
+  ])('$callers callers of $servers, $subset each', (row) => {
+    const { servers, callers, subset } = row;
+    const counts = callersOf(servers, callers, subset);
+    const mean = (callers * subset) / servers;
+    const variance = counts.reduce((sum, count) => sum + (count - mean) ** 2, 0) / servers;
+    const share = subset / servers;
+    expect({
+      ...{ servers, callers, subset, least: counts[0], most: counts.at(-1) },
+      deviation: Number(Math.sqrt(variance).toFixed(1)),
+      chance: Number(Math.sqrt(callers * share * (1 - share)).toFixed(1)),
+    }).toEqual(row);
+  });
+});
+
+describe('a change moves one place at most', () => {
+  const anyCase = fc.record({
+    count: fc.integer({ min: 1, max: 80 }),
+    subset: fc.integer({ min: 1, max: 30 }),
+    caller: fc.nat(2 ** 32 - 1),
+    at: fc.nat(79),
+    unfit: fc.uniqueArray(fc.nat(79), { maxLength: 5 }),
+  });
+
+  test('of a service that is well, or has a few that are not', () => {
+    fc.assert(
+      fc.property(anyCase, ({ count, subset, caller, at, unfit }) => {
+        const all = without(
+          candidates(count),
+          unfit.map((i) => `i${i}`),
+        );
+        const less = all.toSpliced(at % count, 1);
+        fc.pre(unfit.length * 2 < count - 1 && unfit.length < subset);
+        const before = called(all, { subset }, caller);
+        const after = called(less, { subset }, caller);
+        expect(before).toHaveLength(
+          Math.min(subset, count - unfit.filter((i) => i < count).length),
+        );
+        expect(before.filter((id) => !after.includes(id)).length).toBeLessThanOrEqual(1);
+        expect(after.filter((id) => !before.includes(id)).length).toBeLessThanOrEqual(1);
+      }),
+    );
+  });
+
+  test('whatever order the list is in', () => {
+    const list = candidates(100);
+    expect(called(list.toReversed()).toSorted()).toEqual(called(list).toSorted());
+  });
+});
+
+describe('who cannot serve fills no place', () => {
+  const list = candidates(100);
+  const own = called(list, { subset: 3 });
+
+  test.each<[string, Partial<Candidate>, Partial<Instance>]>([
+    ['is ejected, or shut off', { isUsable: false }, {}],
+    ['is DOWN', {}, { state: 'DOWN' }],
+    ['starts', {}, { state: 'STARTING' }],
+    ['drains', {}, { state: 'DRAINING' }],
+    ['is a suspect', {}, { suspect: true }],
+    ['has the weight 0', { weight: 0 }, {}],
+  ])('who %s', (_, found, told) => {
+    const ill = list.map((each) =>
+      each.instance.id === own[1]
+        ? { ...each, ...found, instance: { ...each.instance, ...told } }
+        : each,
+    );
+    const now = called(ill, { subset: 3 });
+    expect(now).toHaveLength(3);
+    expect(own.filter((id) => now.includes(id))).toEqual([own[0], own[2]]);
+  });
+
+  test('who is tried out is called besides', () => {
+    const tried = list.map((each) =>
+      each.instance.id === own[1] ? { ...each, isOnTrial: true } : each,
+    );
+    const now = called(tried, { subset: 3 });
+    expect(now).toHaveLength(4);
+    expect(now).toEqual(expect.arrayContaining(own));
+  });
+
+  test('a caller of one has another in his place, and the next for what is tried again', () => {
+    const [first] = called(list, { subset: 1 });
+    const [second, ...more] = called(without(list, [first!]), { subset: 1 });
+    expect(more).toEqual([]);
+    expect(second).not.toBe(first);
+    const spare = layered(list, { subset: 1 }).spare.map((pick) => pick.instance.id);
+    expect(spare).toHaveLength(9);
+    expect(spare).toContain(second);
+  });
+});
+
+describe('a service of which all fail', () => {
+  test('is not tried one after the other: a caller knows twice its subset, and then panics', () => {
+    const list = candidates(1_000);
+    const found = new Set<string>();
+    let now = layered(list);
+    for (let round = 0; round < 50; round++) {
+      for (const { instance: each } of now.picks) found.add(each.id);
+      now = layered(without(list, [...found]));
+    }
+    expect(now.isPanic).toBe(true);
+    expect(found.size).toBe(40);
+    expect(now.picks).toHaveLength(40);
+  });
+
+  test('is no panic while half of what a caller knows is well', () => {
+    const list = candidates(1_000);
+    const ill = without(list, called(list));
+    expect(layered(ill)).toMatchObject({ isPanic: false, picks: { length: 20 } });
+  });
+});
+
+describe('zones', () => {
+  const zones = (i: number) => ({ zone: ['a', 'b', 'c'][i % 3]! });
+  const list = candidates(300, zones);
+  const near = list.filter(({ instance: { zone } }) => zone === 'a');
+  const count = (list: ReturnType<typeof layered>['picks'], zone: string) =>
+    list.filter((pick) => pick.instance.zone === zone).length;
+
+  test('a subset of the own zone, and one of the others for when it fails', () => {
+    const { picks, spare } = layered(list, { zone: 'a' });
+    expect([picks.length, count(picks, 'a')]).toEqual([20, 20]);
+    expect([spare.length, count(spare, 'a')]).toEqual([20, 0]);
+    const ids = near.map(({ instance: { id } }) => id);
+    const failed = layered(without(list, ids), { zone: 'a' });
+    expect(failed.isPanic).toBe(false);
+    expect(failed.picks).toEqual(spare);
+  });
+
+  test('a large zone that fails does not overrun a small one', () => {
+    const lopsided = candidates(300, (i) => ({ zone: i < 270 ? 'a' : 'b' }));
+    const ids = lopsided.slice(0, 270).map(({ instance: { id } }) => id);
+    expect(layered(without(lopsided, ids), { zone: 'a' }).isPanic).toBe(true);
+  });
+
+  test('a zone that is smaller than the subset serves whole', () => {
+    const small = candidates(300, (i) => ({ zone: i < 5 ? 'a' : 'b' }));
+    expect(called(small, { zone: 'a' })).toEqual(['i0', 'i1', 'i2', 'i3', 'i4']);
+    expect(called(small, { zone: 'nowhere' })).toHaveLength(20);
+  });
+});
+
+test('each group of a failover has a subset', () => {
+  const role = (i: number) => ({ tags: { role: i % 2 === 0 ? 'primary' : 'replica' } });
+  const list = candidates(100, role);
+  const failover = ['primary', 'replica'];
+  const { picks, tier } = layered(list, { failover });
+  expect([picks.length, tier]).toEqual([20, 'primary']);
+  const primaries = list.filter((_, i) => i % 2 === 0).map(({ instance: { id } }) => id);
+  const next = layered(without(list, primaries), { failover });
+  expect([next.picks.length, next.tier]).toEqual([20, 'replica']);
+  expect(called(list, { failover: 'place' })).toEqual(['i0']);
+});
+
+test('who is tried out of an earlier group is called beside the subset of the group in force', () => {
+  const list = candidates(100, (i) => ({ tags: { role: i < 3 ? 'primary' : 'replica' } }));
+  const tried = list.map((each, i) => (i < 3 ? { ...each, isOnTrial: true } : each));
+  const { picks, spare, called } = layered(tried, { failover: ['primary', 'replica'], subset: 5 });
+  expect([picks.length, spare.length, called.length]).toEqual([3, 5, 8]);
+  expect(called).toEqual([...picks, ...spare]);
+});
+
+test('what is tried again stays within the subset while anybody of it is well', () => {
+  const list = candidates(100);
+  const own = called(list, { subset: 3 });
+  const tried = list.map((each) =>
+    each.instance.id === own[0] ? { ...each, isOnTrial: true } : each,
+  );
+  const { picks, well } = layered(tried, { subset: 3 });
+  expect(well).toEqual(picks.filter((pick) => pick.instance.id !== own[0]));
+});
+
+test.each([0, 100, 1_000])('a subset of %i of a hundred is all of them', (subset) => {
+  expect(called(candidates(100), { subset })).toHaveLength(100);
+});
+
+test.each([
+  { subset: 20, ratio: 2.8 },
+  { subset: 2, ratio: 1.7 },
+])('of servers with three times the weight, with subsets of $subset', ({ subset, ratio }) => {
+  const list = candidates(200, (i) => ({ weight: i % 2 === 0 ? 300 : 100 }));
+  const shares = { 100: 0, 300: 0 };
+  for (let i = 0; i < 500; i++) {
+    const { picks } = layered(list, { subset }, hash32(`caller ${i}`));
+    const total = picks.reduce((sum, { weight }) => sum + weight, 0);
+    for (const { weight } of picks) shares[weight as 100 | 300] += weight / total;
+  }
+  expect(Number((shares[300] / shares[100]).toFixed(1))).toBe(ratio);
+});

@@ -1,0 +1,103 @@
+/** Lists to pick from, chance with a fixed seed, and what is counted of picks. */
+import type {
+  Pick,
+  Picker,
+  PickRequest,
+  PolicyTerms,
+} from '../../../../src/client/balancers/balancer.js';
+import { Loads } from '../../../../src/client/balancers/loads.js';
+import type { Random } from '../../../../src/types/ports.js';
+import { instance } from '../../../support/instance.js';
+
+/** The same numbers every time, so that a failure is one every time. */
+export function seeded(seed = 1): Random {
+  let state = seed;
+  return {
+    below(bound) {
+      state = (state + 0x6d2b79f5) | 0;
+      let mixed = Math.imul(state ^ (state >>> 15), state | 1);
+      mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61);
+      return Math.floor((((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32) * bound);
+    },
+  };
+}
+
+export function terms(changed: Partial<PolicyTerms> = {}): PolicyTerms {
+  return { random: seeded(), nowMs: () => 0, boundedLoad: Number.POSITIVE_INFINITY, ...changed };
+}
+
+/** Lists of one view: the same id has the same load in all of them. */
+export class Lists {
+  readonly loads = new Loads();
+
+  of(weights: Readonly<Record<string, number>>): Pick[] {
+    return this.entries(Object.entries(weights));
+  }
+
+  /** Ids may come twice. */
+  entries(weights: readonly (readonly [string, number])[]): Pick[] {
+    return weights.map(([id, weight]) => {
+      return { instance: instance({ id, weight }), load: this.loads.loadOf(id), weight };
+    });
+  }
+
+  equal(count: number, prefix = 'i'): Pick[] {
+    return this.entries(numbered(count, prefix).map((id) => [id, 100]));
+  }
+}
+
+export function numbered(count: number, prefix = 'i'): string[] {
+  return Array.from({ length: count }, (_, i) => `${prefix}${i}`);
+}
+
+export function picksOf(weights: Readonly<Record<string, number>>): Pick[] {
+  return new Lists().of(weights);
+}
+
+export function equals(count: number): Pick[] {
+  return new Lists().equal(count);
+}
+
+export function idOf(pick: Pick | undefined): string | undefined {
+  return pick?.instance.id;
+}
+
+export function idsOf(picker: Picker, count: number, request?: PickRequest): string[] {
+  return Array.from({ length: count }, () => picker.pick(request)!.instance.id);
+}
+
+export function countsOf(picker: Picker, count: number): Map<string, number> {
+  const counts = new Map<string, number>();
+  for (let i = 0; i < count; i++) {
+    const { id } = picker.pick()!.instance;
+    counts.set(id, (counts.get(id) ?? 0) + 1);
+  }
+  return counts;
+}
+
+/** How many standard deviations the count is off what chance with this share would give. */
+export function deviations(count: number, trials: number, share: number): number {
+  return Math.abs(count - trials * share) / Math.sqrt(trials * share * (1 - share));
+}
+
+/** By key, whose it is. */
+export function ownersOf(picker: Picker, keys: readonly string[]): Map<string, string> {
+  return new Map(keys.map((key) => [key, picker.pick({ key })!.instance.id]));
+}
+
+export interface Moved {
+  /** Of all keys. */
+  readonly share: number;
+  /** Keys that moved though neither their old nor their new owner is `changed`. */
+  readonly needless: number;
+}
+
+export function moved(
+  before: ReadonlyMap<string, string>,
+  after: ReadonlyMap<string, string>,
+  changed: string,
+): Moved {
+  const keys = [...before.keys()].filter((key) => before.get(key) !== after.get(key));
+  const needless = keys.filter((key) => before.get(key) !== changed && after.get(key) !== changed);
+  return { share: keys.length / before.size, needless: needless.length };
+}

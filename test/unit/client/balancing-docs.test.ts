@@ -1,0 +1,48 @@
+/** `docs/balancing.md` against what it describes: every setting, by the name it is set by, with default and range. */
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { balancingTerms } from '../../../src/client/discovery/terms.js';
+import { SILENT } from '../../../src/roll/view.js';
+import { POLICY_NAMES } from '../../../src/types/settings.js';
+
+const TEXT = readFileSync(new URL('../../../docs/balancing.md', import.meta.url), 'utf8');
+const ROWS = [...TEXT.matchAll(/^\| `([\w.]+)` \| (\S+) \| (\d+) \| (\S+) \|/gm)].map(
+  ([, name, fallback, min, max]) => ({ name: name!, fallback, min: Number(min), max }),
+);
+
+/** Numbers by their name as settings, with these fields set for the service. */
+function numbers(fields: Readonly<Record<string, string>> = {}): Map<string, number> {
+  const terms = balancingTerms({}, { ...SILENT, fields }, '');
+  const groups = Object.entries(terms).flatMap(([name, value]) =>
+    typeof value === 'object' && value !== null
+      ? Object.entries(value).map(([key, each]) => [`${name}.${key}`, each])
+      : [[name, value]],
+  );
+  const found = groups.filter((entry): entry is [string, number] => typeof entry[1] === 'number');
+  return new Map(found);
+}
+
+test('every setting is listed once with its default', () => {
+  const listed = ROWS.map(({ name, fallback }) => [name, fallback]);
+  const wanted = [...numbers()].map(([name, value]) => [
+    name,
+    value === Number.POSITIVE_INFINITY ? 'none' : String(value),
+  ]);
+  expect(listed.sort()).toEqual(wanted.sort());
+});
+
+test.each(ROWS)('$name is heeded from $min to $max, and not beyond', ({ name, min, max }) => {
+  const before = numbers().get(name);
+  const set = (value: number) => numbers({ [name]: String(value) }).get(name);
+  expect([set(min), set(min - 1)]).toEqual([min, before]);
+  const most = max === 'any' ? Number.MAX_VALUE : Number(max);
+  expect(set(most)).toBe(most);
+  if (max !== 'any') expect(set(most + 1)).toBe(before);
+});
+
+test('every policy stands in the table of policies', () => {
+  const [, table] = TEXT.split('## Which policy\n');
+  const advised = [...table!.split('\n## ')[0]!.matchAll(/^\| [^|]+ \| `([\w-]+)`/gm)];
+  const names = new Set(advised.map(([, name]) => name));
+  expect(POLICY_NAMES.filter((name) => !names.has(name))).toEqual([]);
+});

@@ -1,0 +1,150 @@
+/** Calls while few are known to be well, and while breakers try their instances out: somebody takes each of them. */
+import { describe, expect, test } from 'vitest';
+import { Balancing } from '../../../src/client/discovery/balancing.js';
+import { runPicked } from '../../../src/client/discovery/run.js';
+import { balancingTerms } from '../../../src/client/discovery/terms.js';
+import type { AcquireOptions, BalancingOptions } from '../../../src/client/index.js';
+import { SILENT } from '../../../src/roll/view.js';
+import { seeded } from './balancers/support.js';
+import { instances, MOST } from './health/fixtures.js';
+import { TestTime } from '../../support/client/test-time.js';
+
+test('calls that a panic sends past the probes of a breaker end like others', async () => {
+  const time = new TestTime();
+  const balancing = new Balancing(
+    {
+      service: 's',
+      time,
+      random: MOST,
+      caller: () => 0,
+      tell: () => {},
+      counted: () => {},
+      failed: () => {},
+    },
+    balancingTerms({ balancing: { ejection: false, breaker: { callsMin: 10 } } }, SILENT, ''),
+  );
+  const list = instances(5);
+  balancing.setInstances(list);
+  const acquire = (id: string) =>
+    balancing.acquire({ exclude: list.map((each) => each.id).filter((each) => each !== id) })!;
+  for (let i = 0; i < 100; i++) acquire('i0').report('ok', 0);
+  for (const id of ['i1', 'i2', 'i3', 'i4']) {
+    for (let i = 0; i < 10; i++) acquire(id).report('error', 0);
+    await time.advance(200);
+  }
+  await time.advance(4_300);
+  expect(balancing.summary.isPanic).toBe(true);
+  const states = list.map(({ id }) => balancing.describe(id).breaker);
+  expect(states).toEqual(['CLOSED', 'HALF_OPEN', 'OPEN', 'OPEN', 'OPEN']);
+  const held = [1, 2, 3, 4, 5].map(() => acquire('i1'));
+  for (const picked of held) picked.report('cancelled');
+  expect(balancing.describe('i1').active).toBe(0);
+  balancing.close();
+});
+
+/** A view of so many, some of which have just been shut off by their breakers, for 2.5 s at least. */
+function shutOff(count: number, ids: readonly string[], options: BalancingOptions = {}) {
+  const time = new TestTime();
+  const told: string[] = [];
+  const tell = ({ type }: { readonly type: string }) => void told.push(type);
+  const breaker = { callsMin: 10 };
+  const balancing = new Balancing(
+    {
+      service: 's',
+      time,
+      random: seeded(),
+      caller: () => 0,
+      tell,
+      counted: () => {},
+      failed: () => {},
+    },
+    balancingTerms({ balancing: { ejection: false, breaker, ...options } }, SILENT, ''),
+  );
+  const list = instances(count);
+  balancing.setInstances(list);
+  for (const id of ids) {
+    const exclude = list.map((each) => each.id).filter((each) => each !== id);
+    for (let i = 0; i < 10; i++) balancing.acquire({ exclude })!.report('error', 0);
+  }
+  const take = (calls: number, attempt = 1) => {
+    const picked = Array.from({ length: calls }, () => balancing.acquire({ attempt })!);
+    return { picked, ids: picked.map(({ instance }) => instance.id) };
+  };
+  return { balancing, time, told, take };
+}
+
+describe.each([1, 2])('while the breakers of all %s try them out', (count) => {
+  test('everybody is let through as before, until they are known to be well', async () => {
+    const ids = ['i0', 'i1'].slice(0, count);
+    const { balancing, time, told, take } = shutOff(count, ids);
+    expect([take(50).picked.length, balancing.summary.isPanic]).toEqual([50, true]);
+    await time.advance(5_100);
+    const states = ids.map((id) => balancing.describe(id).breaker);
+    expect(states).toEqual(ids.map(() => 'HALF_OPEN'));
+    const { picked } = take(50);
+    expect([picked.length, balancing.summary.isPanic]).toEqual([50, true]);
+    for (const each of picked) each.report('ok');
+    expect(balancing.summary.isPanic).toBe(false);
+    expect(told.filter((type) => type === 'panic' || type === 'calm')).toEqual(['panic', 'calm']);
+    balancing.close();
+  });
+});
+
+test('a leader that is tried out gets its probes, and whoever stood in for it the rest', async () => {
+  const { balancing, time, take } = shutOff(3, ['i0'], { failover: 'place' });
+  expect([new Set(take(20).ids), balancing.summary.tier]).toEqual([new Set(['i1']), 'i1']);
+  await time.advance(5_100);
+  const { picked, ids } = take(20);
+  expect(ids).toEqual([...Array(3).fill('i0'), ...Array(17).fill('i1')]);
+  for (const each of picked) each.report('ok');
+  expect([new Set(take(20).ids), balancing.summary.tier]).toEqual([new Set(['i0']), 'i0']);
+  balancing.close();
+});
+
+test('what is tried again goes to whoever is known to be well, in a panic too', () => {
+  const { balancing, take } = shutOff(3, ['i0', 'i1']);
+  expect(balancing.summary.isPanic).toBe(true);
+  expect(new Set(take(50).ids).size).toBe(3);
+  expect(new Set(take(50, 2).ids)).toEqual(new Set(['i2']));
+  balancing.close();
+});
+
+test('while two of three hang, few calls go there, and none fails that may be done twice', async () => {
+  const time = new TestTime();
+  const balancing = new Balancing(
+    {
+      service: 's',
+      time,
+      random: seeded(),
+      caller: () => 0,
+      tell: () => {},
+      counted: () => {},
+      failed: () => {},
+    },
+    balancingTerms({}, SILENT, ''),
+  );
+  balancing.setInstances(instances(3));
+  const acquire = (options: AcquireOptions) => balancing.acquire(options)!;
+  const hung: number[] = [];
+  const ask = ({ id }: { readonly id: string }, { attempt }: { readonly attempt: number }) => {
+    if (id === 'i0') return new Promise((resolve) => time.after(10, () => resolve(id)));
+    hung.push(attempt);
+    return new Promise(() => {});
+  };
+  const options = { idempotent: true, attemptTimeoutMs: 500, timeoutMs: 2_000 };
+  const call = () => runPicked({ time, acquire, attemptsMax: 3 }, ask, options);
+  const calls: Promise<unknown>[] = [];
+  for (let i = 0; i < 1_000; i++) {
+    // What is found out in the first five seconds is no news after them.
+    if (i === 500) hung.length = 0;
+    if (i < 500) call().catch(() => undefined);
+    else calls.push(call());
+    await time.advance(10);
+  }
+  const ended = Promise.all(calls);
+  await time.advance(2_500);
+  expect(new Set(await ended)).toEqual(new Set(['i0']));
+  expect(hung.length).toBeLessThan(75);
+  expect(hung.filter((attempt) => attempt > 1)).toEqual([]);
+  balancing.close();
+});

@@ -1,0 +1,144 @@
+/** Two versions of a service side by side, as a view calls them: whose users go where, and what happens when one fails. */
+import { describe, expect, test } from 'vitest';
+import { Balancing } from '../../../src/client/discovery/balancing.js';
+import { balancingTerms } from '../../../src/client/discovery/terms.js';
+import type { DiscoverOptions } from '../../../src/client/index.js';
+import { fieldsOf } from '../../../src/roll/split.js';
+import { SILENT } from '../../../src/roll/view.js';
+import type { Instance } from '../../../src/types/instance.js';
+import { instance } from '../../support/instance.js';
+import { deviations, seeded } from './balancers/support.js';
+import { TestTime } from '../../support/client/test-time.js';
+
+const KEYS = Array.from({ length: 2_000 }, (_, place) => `user-${place}`);
+
+function servers(count: number, version: string): Instance[] {
+  return Array.from({ length: count }, (_, place) =>
+    instance({ id: `v${version}-${place}`, tags: { version } }),
+  );
+}
+
+function setUp(weight: number, instances: readonly Instance[], options: DiscoverOptions = {}) {
+  const time = new TestTime();
+  const termsAt = (share: number) => {
+    const fields = fieldsOf({ tag: 'version', value: '8', weight: share, seed: 'monday' });
+    return balancingTerms(options, { ...SILENT, fields }, '');
+  };
+  const host = { service: 's', time, random: seeded(), caller: () => 7 };
+  const silent = { tell: () => {}, counted: () => {}, failed: () => {} };
+  const balancing = new Balancing({ ...host, ...silent }, termsAt(weight));
+  balancing.setInstances(instances);
+  const versionOf = (picked?: { readonly instance: Instance }) => picked?.instance.tags.version;
+  const usersOfNew = () => KEYS.filter((key) => versionOf(balancing.pick({ key })) === '8');
+  const fail = (id: string): void => {
+    const exclude = instances.flatMap((each) => (each.id === id ? [] : [each.id]));
+    const tags = { version: '8' };
+    for (let i = 0; i < 5; i++) balancing.acquire({ exclude, tags })!.report('error', 1);
+  };
+  const setWeight = (share: number): void => balancing.setTerms(termsAt(share));
+  return { balancing, time, versionOf, usersOfNew, fail, setWeight };
+}
+
+const BOTH = [...servers(18, '7'), ...servers(2, '8')];
+
+describe('the share of a new version', () => {
+  test('is as large as it says, and who is in it stays there while it grows', () => {
+    const { usersOfNew, setWeight } = setUp(1, BOTH);
+    let before: string[] = [];
+    for (const weight of [1, 5, 25, 100]) {
+      setWeight(weight);
+      const now = usersOfNew();
+      expect(deviations(now.length, KEYS.length, Math.min(weight / 100, 0.999))).toBeLessThan(4);
+      expect(now).toEqual(expect.arrayContaining(before));
+      before = now;
+    }
+    setWeight(0);
+    expect(usersOfNew()).toEqual([]);
+  });
+
+  test('is drawn by calls without a key', () => {
+    const { balancing, versionOf } = setUp(5, BOTH);
+    const calls = Array.from({ length: 20_000 }, () => versionOf(balancing.pick()));
+    const count = calls.filter((version) => version === '8').length;
+    expect(deviations(count, calls.length, 0.05)).toBeLessThan(4);
+  });
+
+  test.each(['ring-hash', 'rendezvous'] as const)(
+    'reaches all of its servers also with %s, which has a hash of the same keys',
+    (balancer) => {
+      const { balancing } = setUp(5, [...servers(16, '7'), ...servers(4, '8')], { balancer });
+      const counts = new Map<string, number>();
+      for (let i = 0; i < 40_000; i++) {
+        const { id } = balancing.pick({ key: `user-${i}` })!.instance;
+        if (id.startsWith('v8')) counts.set(id, (counts.get(id) ?? 0) + 1);
+      }
+      expect(counts.size).toBe(4);
+      expect(Math.min(...counts.values())).toBeGreaterThan(200);
+    },
+  );
+
+  test('does not count for who asks for a version by its tag', () => {
+    const { balancing, versionOf, setWeight } = setUp(0, BOTH);
+    const asked = (version: string) => versionOf(balancing.pick({ tags: { version } }));
+    expect(asked('8')).toBe('8');
+    setWeight(100);
+    expect(asked('7')).toBe('7');
+  });
+
+  test('is out of force while one version has nobody', () => {
+    const { balancing, versionOf, setWeight } = setUp(0, servers(2, '8'));
+    expect(versionOf(balancing.pick())).toBe('8');
+    balancing.setInstances(servers(2, '9'));
+    setWeight(100);
+    expect(versionOf(balancing.pick())).toBe('9');
+  });
+});
+
+describe('when a version fails', () => {
+  const balancing = { ejection: { maxPercent: 100 } };
+
+  test('the users of the new one go to the old, and come back: nobody panics there', async () => {
+    const rig = setUp(25, [...servers(6, '7'), ...servers(2, '8')], { balancing });
+    const users = rig.usersOfNew();
+    rig.fail('v8-0');
+    expect(rig.usersOfNew()).toEqual(users);
+    rig.fail('v8-1');
+    expect(rig.usersOfNew()).toEqual([]);
+    expect(rig.balancing.summary.isPanic).toBe(false);
+    await rig.time.advance(31_000);
+    expect(rig.usersOfNew()).toEqual(users);
+  });
+
+  test('a call that was refused by all of the new one is tried on the old', () => {
+    const rig = setUp(25, BOTH);
+    const [key] = rig.usersOfNew();
+    const exclude = ['v8-0', 'v8-1'];
+    expect(rig.versionOf(rig.balancing.acquire({ key, exclude, attempt: 3 }))).toBe('7');
+  });
+
+  test.each([{}, { balancing: { subset: 2 } }])(
+    'a call that was refused by all of the old one meets nobody of a new one that is at 0: %o',
+    (options) => {
+      const rig = setUp(0, BOTH, options);
+      const exclude = servers(18, '7').map(({ id }) => id);
+      expect(rig.balancing.acquire({ exclude, attempt: 2 })).toBeUndefined();
+    },
+  );
+});
+
+test('a subset is chosen within each version', () => {
+  const many = [...servers(40, '7'), ...servers(40, '8')];
+  const rig = setUp(50, many, { balancing: { subset: 3 } });
+  const count = () => {
+    const called = rig.balancing.subset!.map(({ tags }) => tags.version);
+    return ['7', '8'].map((version) => called.filter((one) => one === version).length);
+  };
+  expect(count()).toEqual([3, 3]);
+  expect(rig.balancing.subset).toBe(rig.balancing.subset);
+  const called = new Set(KEYS.map((key) => rig.balancing.pick({ key })!.instance));
+  expect(called).toEqual(new Set(rig.balancing.subset));
+  rig.setWeight(0);
+  expect(count()).toEqual([3, 0]);
+  rig.setWeight(100);
+  expect(count()).toEqual([0, 3]);
+});

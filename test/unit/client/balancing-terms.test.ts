@@ -1,0 +1,127 @@
+/** Code over settings over defaults; what code says wrongly is refused by name, what settings say wrongly is not heard. */
+import { describe, expect, test } from 'vitest';
+import { balancingTerms, checkBalancing } from '../../../src/client/discovery/terms.js';
+import type { BalancingOptions, DiscoverOptions } from '../../../src/client/index.js';
+import { SILENT } from '../../../src/roll/view.js';
+import { errorWith } from '../../support/errors.js';
+
+const resolved = (options: DiscoverOptions, fields: Record<string, string> = {}, policy = '') =>
+  balancingTerms(options, { ...SILENT, policy, fields }, 'here');
+
+describe('how a view balances', () => {
+  test('has a default for everything', () => {
+    expect(resolved({})).toMatchObject({
+      ...{ policy: 'p2c', zone: 'here', overprovisioning: 140, failover: undefined },
+      ...{ slowStartMs: 0, panicPercent: 50, boundedLoad: 125 },
+      ejection: { consecutiveErrors: 5, baseMs: 30_000, maxPercent: 10, deviations: 1.9 },
+      breaker: { callsMin: 20, failurePercent: 50, slowMs: Infinity, openMs: 5_000, probes: 3 },
+      limits: { requestsMax: 1024 },
+      retry: { attemptsMax: 3, budgetPercent: 20, retriesMin: 3 },
+    });
+  });
+
+  test('is what the service says', () => {
+    const fields = {
+      ...{ slowStartMs: '30000', 'ejection.baseMs': '1000', 'breaker.callsMin': '5' },
+      ...{ retry: 'off', failover: 'primary, replica', boundedLoad: 'off' },
+    };
+    const terms = resolved({}, fields, 'ring-hash');
+    expect(terms).toMatchObject({ policy: 'ring-hash', slowStartMs: 30_000 });
+    expect(terms.ejection!.baseMs).toBe(1_000);
+    expect(terms.breaker!.callsMin).toBe(5);
+    expect([terms.retry, terms.boundedLoad]).toEqual([undefined, Infinity]);
+    expect(terms.failover).toEqual(['primary', 'replica']);
+  });
+
+  test('has a breaker for the service as a whole where the service or the code asks for one', () => {
+    expect(resolved({}).serviceBreaker).toBeUndefined();
+    const asked = { serviceBreaker: 'on', 'serviceBreaker.openMs': '7' };
+    expect(resolved({}, asked).serviceBreaker).toMatchObject({ openMs: 7, callsMin: 20 });
+    expect(resolved({ balancing: { serviceBreaker: {} } }).serviceBreaker!.openMs).toBe(5_000);
+    expect(
+      resolved({ balancing: { serviceBreaker: false } }, asked).serviceBreaker,
+    ).toBeUndefined();
+  });
+
+  test('panics no later than the service has it', () => {
+    const settings = { ...SILENT, minimumHealthy: 80 };
+    expect(balancingTerms({}, settings, '').panicPercent).toBe(80);
+  });
+
+  test('has no subset with a policy by key, whoever named either', () => {
+    const subset = (options: DiscoverOptions, policy: string) =>
+      resolved(options, { subset: '20' }, policy).subset;
+    expect([subset({}, ''), subset({}, 'rendezvous')]).toEqual([20, 0]);
+    expect(subset({ balancer: 'ring-hash' }, 'p2c')).toBe(0);
+    expect(subset({ balancing: { subset: 5 } }, 'ring-hash')).toBe(0);
+    expect(subset({ balancing: { subset: 0 } }, 'p2c')).toBe(0);
+  });
+
+  test('is what the code says, whatever the service does', () => {
+    const options: DiscoverOptions = {
+      balancer: 'random',
+      balancing: { slowStartMs: 7, ejection: { baseMs: 5 }, breaker: false, zone: 'there' },
+    };
+    const fields = { slowStartMs: '9', 'ejection.baseMs': '9', 'ejection.maxMs': '9' };
+    const terms = resolved(options, fields, 'ring-hash');
+    expect(terms).toMatchObject({ policy: 'random', slowStartMs: 7, zone: 'there' });
+    expect(terms.ejection).toMatchObject({ baseMs: 5, maxMs: 9 });
+    expect(terms.breaker).toBeUndefined();
+  });
+
+  test.each([
+    ['no number', 'many'],
+    ['nothing', ' '],
+    ['too much', '1e12'],
+    ['too little', '-1'],
+    ['NaN', 'NaN'],
+  ])('is the default where the service says %s', (_, text) => {
+    expect(resolved({}, { slowStartMs: text }).slowStartMs).toBe(0);
+  });
+
+  test('is the default where the service names a policy that is not known yet', () => {
+    expect(resolved({}, {}, 'clairvoyant').policy).toBe('p2c');
+  });
+});
+
+describe('an option is refused by its name', () => {
+  const wrong: readonly (readonly [string, unknown])[] = [
+    ['balancing', 7],
+    ['balancing.slowStartMs', { slowStartMs: -1 }],
+    ['balancing.slowStartMs', { slowStartMs: '5' }],
+    ['balancing.panicPercent', { panicPercent: Number.NaN }],
+    ['balancing.subset', { subset: -1 }],
+    ['balancing.subset', { subset: 2.5 }],
+    ['balancing.zone', { zone: 5 }],
+    ['balancing.failover', { failover: [] }],
+    ['balancing.failover', { failover: [1] }],
+    ['balancing.failover', { failover: 'place2' }],
+    ['balancing.boundedLoad', { boundedLoad: 99 }],
+    ['balancing.ejection', { ejection: true }],
+    ['balancing.ejection.maxPercent', { ejection: { maxPercent: 101 } }],
+    ['balancing.breaker.callsMin', { breaker: { callsMin: 0 } }],
+    ['balancing.limits.requestsMax', { limits: { requestsMax: 0 } }],
+    ['balancing.retry.attemptsMax', { retry: { attemptsMax: 11 } }],
+  ];
+  test.each(wrong)('%s: %j', (name, balancing) => {
+    const options = { balancing: balancing as BalancingOptions };
+    expect(() => checkBalancing(options)).toThrow(errorWith('INVALID_ARGUMENT', name));
+  });
+
+  test('a subset beside a policy by key, which needs all instances', () => {
+    const both = { balancer: 'ring-hash', balancing: { subset: 20 } } as const;
+    expect(() => checkBalancing(both)).toThrow(
+      errorWith('INVALID_ARGUMENT', 'subset', 'ring-hash'),
+    );
+    checkBalancing({ ...both, balancing: { subset: 0 } });
+    checkBalancing({ ...both, balancer: 'p2c' });
+  });
+
+  test('and what is off or unset is not', () => {
+    checkBalancing({});
+    const off = { ejection: false, breaker: false, limits: false, retry: false } as const;
+    checkBalancing({
+      balancing: { ...off, boundedLoad: false, failover: false, slowStartMs: undefined },
+    });
+  });
+});

@@ -1,0 +1,238 @@
+/** What a view does with what it knows: who is picked, who is left out for its faults, and what is said about it. */
+import { describe, expect, test } from 'vitest';
+import { Balancing } from '../../../src/client/discovery/balancing.js';
+import { balancingTerms } from '../../../src/client/discovery/terms.js';
+import type { DiscoverOptions, HealthEvent, Picked } from '../../../src/client/index.js';
+import { SILENT } from '../../../src/roll/view.js';
+import type { Instance } from '../../../src/types/instance.js';
+import { collect } from '../../support/collect.js';
+import { instance } from '../../support/instance.js';
+import { TestTime } from '../../support/client/test-time.js';
+
+function setUp(options: DiscoverOptions, ...instances: readonly Instance[]) {
+  const time = new TestTime();
+  const events: HealthEvent[] = [];
+  let state = 7;
+  const random = {
+    below(bound: number) {
+      state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
+      return Math.floor((state / 2 ** 32) * bound);
+    },
+  };
+  const tell = (event: HealthEvent): void => void events.push(event);
+  const terms = balancingTerms(options, SILENT, '');
+  const balancing = new Balancing(
+    { service: 's', time, random, caller: () => 0, tell, counted: () => {}, failed: () => {} },
+    terms,
+  );
+  balancing.setInstances(instances);
+  const call = (result: 'ok' | 'error', wanted?: { readonly id: string }): string => {
+    const exclude = wanted && instances.map(({ id }) => id).filter((id) => id !== wanted.id);
+    const picked = balancing.acquire({ exclude })!;
+    picked.report(result, 1);
+    return picked.instance.id;
+  };
+  const picks = (count: number): Set<string> =>
+    new Set(Array.from({ length: count }, () => balancing.pick()!.instance.id));
+  return { balancing, time, events, call, picks };
+}
+
+const ABC = ['a', 'b', 'c'].map((id) => instance({ id }));
+
+describe('an instance that fails', () => {
+  test('is left out after five errors in a row, and comes back in time', async () => {
+    const { call, picks, events, time } = setUp({}, ...ABC);
+    for (let i = 0; i < 5; i++) call('error', { id: 'b' });
+    expect(picks(100)).toEqual(new Set(['a', 'c']));
+    expect(events).toMatchObject([{ service: 's', id: 'b', type: 'ejected' }]);
+    expect(events[0]!.reason).toMatchInlineSnapshot(`"5 errors in a row"`);
+    await time.advance(31_000);
+    expect(picks(100)).toEqual(new Set(['a', 'b', 'c']));
+    expect(events.at(-1)).toMatchObject({ id: 'b', type: 'readmitted' });
+  });
+
+  test('is shut off by its breaker at half of its calls, and let in by those that find it well', async () => {
+    const breaker = { callsMin: 10, openMs: 1_000 };
+    const { call, picks, events, time } = setUp(
+      { balancing: { ejection: false, breaker } },
+      ...ABC,
+    );
+    for (let i = 0; i < 100; i++) call('ok', { id: 'a' });
+    for (let i = 0; i < 10; i++) call(i % 2 === 0 ? 'ok' : 'error', { id: 'b' });
+    expect(picks(100)).toEqual(new Set(['a', 'c']));
+    await time.advance(2_100);
+    for (let i = 0; i < 3; i++) call('ok', { id: 'b' });
+    expect(events.map(({ type }) => type)).toEqual(['opened', 'half-opened', 'closed']);
+    expect(picks(100)).toEqual(new Set(['a', 'b', 'c']));
+  });
+
+  test('is used all the same when there is no other', () => {
+    const { call, balancing } = setUp({}, instance({ id: 'a' }));
+    for (let i = 0; i < 50; i++) call('error');
+    expect(balancing.pick()!.instance.id).toBe('a');
+  });
+});
+
+test('a service of which too few are fit is used whole, and says so', () => {
+  const ejection = { maxPercent: 100 };
+  const { call, picks, events, balancing } = setUp(
+    { balancing: { ejection, breaker: false } },
+    ...ABC,
+  );
+  for (const id of ['a', 'b']) for (let i = 0; i < 5; i++) call('error', { id });
+  expect(picks(200)).toEqual(new Set(['a', 'b', 'c']));
+  expect(events.at(-1)).toMatchObject({ type: 'panic', id: undefined });
+  expect(balancing.summary.isPanic).toBe(true);
+});
+
+test('an instance that has its fill of requests is passed over, and when all have, the call is refused', () => {
+  const { balancing } = setUp({ balancing: { limits: { requestsMax: 2 } } }, ...ABC);
+  const held: Picked[] = [];
+  for (let i = 0; i < 6; i++) held.push(balancing.acquire()!);
+  expect(() => balancing.acquire()).toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: OVERLOADED: s: every instance has reached its limit of requests, or is being probed]`,
+  );
+  held[0]!.report('ok');
+  expect(balancing.acquire()!.instance.id).toBe(held[0]!.instance.id);
+});
+
+test('picks are narrowed by role and tags, and each kind goes on by itself', () => {
+  const shards = [
+    instance({ id: 'p', tags: { role: 'primary' } }),
+    instance({ id: 'r1', tags: { role: 'replica', disk: 'ssd' } }),
+    instance({ id: 'r2', tags: { role: 'replica' } }),
+  ];
+  const { balancing } = setUp({ balancer: 'round-robin' }, ...shards);
+  const ids = (options: object): string[] =>
+    Array.from({ length: 4 }, () => balancing.pick(options)!.instance.id).sort();
+  expect(ids({ role: 'primary' })).toEqual(['p', 'p', 'p', 'p']);
+  expect(ids({ role: 'replica' })).toEqual(['r1', 'r1', 'r2', 'r2']);
+  expect(ids({ role: 'replica', tags: { disk: 'ssd' } })).toEqual(['r1', 'r1', 'r1', 'r1']);
+  expect(balancing.pick({ role: 'nobody' })).toBeUndefined();
+  for (let i = 0; i < 200; i++) balancing.pick({ tags: { disk: `${i}` } });
+  expect(ids({ role: 'primary' })).toEqual(['p', 'p', 'p', 'p']);
+});
+
+test('kinds of picks that are used once leave nothing behind', () => {
+  const { balancing } = setUp({}, ...ABC);
+  const heap = (): number => {
+    collect();
+    return process.memoryUsage().heapUsed;
+  };
+  const pickMany = (from: number): void => {
+    for (let i = from; i < from + 14_000; i++) balancing.pick({ tags: { customer: `${i}` } });
+  };
+  pickMany(0);
+  const before = heap();
+  pickMany(14_000);
+  expect(heap() - before).toBeLessThan(4 * 1024 * 1024);
+});
+
+test('the nearest take all of it while they can, and a retry may go far', () => {
+  const near = ['a', 'b'].map((id) => instance({ id, zone: 'z1' }));
+  const far = instance({ id: 'c', zone: 'z2' });
+  const { picks, balancing } = setUp({ balancing: { zone: 'z1' } }, ...near, far);
+  expect(picks(200)).toEqual(new Set(['a', 'b']));
+  expect(balancing.pick({ exclude: ['a', 'b'] })!.instance.id).toBe('c');
+});
+
+test('the first on the roll serves alone, and the next when it is shut off', () => {
+  const { call, picks, balancing } = setUp(
+    { balancing: { failover: 'place', ejection: { maxPercent: 50 } } },
+    ...ABC,
+  );
+  expect([picks(50), balancing.summary.tier]).toEqual([new Set(['a']), 'a']);
+  for (let i = 0; i < 5; i++) call('error');
+  expect([picks(50), balancing.summary.tier]).toEqual([new Set(['b']), 'b']);
+});
+
+test('what was disposed without a word counts for nothing', () => {
+  const { balancing, events } = setUp({}, ...ABC);
+  for (let i = 0; i < 100; i++) balancing.acquire()![Symbol.dispose]();
+  expect(events).toEqual([]);
+  expect(balancing.describe('a')).toMatchObject({ active: 0, latencyMs: Number.NaN });
+});
+
+test('what is repeated is a share of the calls, and some each second', () => {
+  const { balancing } = setUp({ balancing: { retry: { retriesMin: 1 } } }, ...ABC);
+  for (let i = 0; i < 100; i++) balancing.acquire()!.report('ok');
+  const again = { attempt: 2, repeated: true };
+  for (let i = 0; i < 21; i++) balancing.acquire(again)!.report('ok');
+  expect(() => balancing.acquire(again)).toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: OVERLOADED: s: the retry budget is used up]`,
+  );
+  balancing.acquire({ attempt: 2 })!.report('ok');
+});
+
+test('nothing is repeated where retries are off', () => {
+  const { balancing } = setUp({ balancing: { retry: false } }, ...ABC);
+  balancing.acquire()!.report('error');
+  expect(() =>
+    balancing.acquire({ attempt: 2, repeated: true }),
+  ).toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: OVERLOADED: s: the retry budget is used up]`,
+  );
+});
+
+describe('a subset', () => {
+  const many = Array.from({ length: 50 }, (_, i) => instance({ id: `i${i}` }));
+  const own = ({ subset }: { readonly subset: readonly Instance[] | undefined }) =>
+    subset!.map(({ id }) => id);
+
+  test('takes all picks, and gives the place of one that fails to another until it is back', async () => {
+    const { balancing, picks, call, time } = setUp({ balancing: { subset: 3 } }, ...many);
+    const before = own(balancing);
+    expect(before).toHaveLength(3);
+    expect(picks(200)).toEqual(new Set(before));
+    for (let i = 0; i < 5; i++) call('error', { id: before[0]! });
+    expect(own(balancing)).toEqual(expect.arrayContaining(before.slice(1)));
+    expect(own(balancing)).not.toContain(before[0]);
+    expect(picks(200)).toEqual(new Set(own(balancing)));
+    await time.advance(31_000);
+    expect(own(balancing)).toEqual(before);
+  });
+
+  test('is none where none is asked for', () => {
+    expect(setUp({}, ...many).balancing.subset).toBeUndefined();
+  });
+
+  test('ends where all of it is excluded: a pick fails only when nobody is left', () => {
+    const { balancing } = setUp({ balancing: { subset: 1 } }, ...many);
+    const exclude: string[] = [];
+    for (const _ of many) exclude.push(balancing.pick({ exclude })!.instance.id);
+    expect(new Set(exclude).size).toBe(50);
+    expect(balancing.pick({ exclude })).toBeUndefined();
+  });
+
+  test('is left by calls beyond the limit of its instances', () => {
+    const balancingOptions = { subset: 1, limits: { requestsMax: 1 } };
+    const { balancing } = setUp({ balancing: balancingOptions }, ...many);
+    const held = Array.from({ length: 5 }, () => balancing.acquire()!.instance.id);
+    expect(new Set(held).size).toBe(5);
+  });
+
+  test('is taken of those that a pick is for', () => {
+    const roles = many.map((each, i) => ({
+      ...each,
+      tags: { role: i < 5 ? 'primary' : 'replica' },
+    }));
+    const { balancing } = setUp({ balancing: { subset: 2 } }, ...roles);
+    const picked = new Set<string>();
+    for (let i = 0; i < 100; i++) picked.add(balancing.pick({ role: 'primary' })!.instance.id);
+    expect(picked.size).toBe(2);
+  });
+});
+
+test('who is avoided is picked only when too few others are left, until nobody wants that any more', () => {
+  const { balancing, picks } = setUp({}, ...ABC);
+  const avoided = [balancing.avoid('a'), balancing.avoid('a')];
+  expect(picks(100)).toEqual(new Set(['b', 'c']));
+  avoided[0]![Symbol.dispose]();
+  avoided[0]![Symbol.dispose]();
+  expect(picks(100)).toEqual(new Set(['b', 'c']));
+  const others = balancing.avoid('b');
+  expect(picks(200)).toEqual(new Set(['a', 'b', 'c']));
+  for (const each of [avoided[1]!, others]) each[Symbol.dispose]();
+  expect(picks(200)).toEqual(new Set(['a', 'b', 'c']));
+  expect(balancing.summary.isPanic).toBe(false);
+});

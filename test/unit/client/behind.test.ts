@@ -1,0 +1,104 @@
+/** Goal: a process that is behind with its work spends its time on its sessions, and not on what can wait. */
+import { expect, test } from 'vitest';
+import type { Channel } from '../../../src/client/core/channel.js';
+import { lost } from '../../../src/client/core/operation.js';
+import { A, B, setUp } from '../../support/client/connection-setup.js';
+import type { TestTime } from '../../support/client/test-time.js';
+import type { TwinMember } from '../../support/client/twin.js';
+
+const SESSION = { timeoutMs: 10_000, graceMs: 0, isLazy: false };
+/** Each turn of a busy process takes so long. */
+const TURN_MS = 300;
+
+async function beBusy(time: TestTime, ms: number): Promise<void> {
+  for (let passedMs = 0; passedMs < ms; passedMs += TURN_MS) await time.stall(TURN_MS);
+}
+
+/** A client with a session, whose spare connection has just been lost. */
+async function withoutSpare() {
+  const made = setUp({ session: SESSION });
+  await made.time.advance(11_000);
+  expect([made.cluster.serving?.endpoint, made.links.warm?.endpoint]).toEqual([A, B]);
+  made.links.dismissWarm('is gone');
+  return made;
+}
+
+test('a spare connection is not made while the timers of its process ring late, and is made afterwards', async () => {
+  const { time, links, connection } = await withoutSpare();
+  await beBusy(time, 30_000);
+  expect([links.warm, connection.keeper.state.value]).toEqual([undefined, 'CONNECTED']);
+  await time.advance(10_000);
+  expect(links.warm?.endpoint).toBe(B);
+});
+
+test('a spare connection that came due while its client moved is put off too', async () => {
+  const { cluster, time, links } = setUp();
+  const first = links.current() as Channel;
+  await time.advance(11_000);
+  links.leave(first, lost(A, 'is gone'));
+  const second = links.current() as Channel;
+  expect(second.endpoint).toBe(B);
+  const before = cluster.member(A).connections;
+  // The first answer of the other member is read late, and before any timer rings.
+  const stalled = time.stall(6_000);
+  links.heard(second);
+  await time.stall(TURN_MS);
+  await stalled;
+  expect(cluster.member(A).connections).toBe(before);
+});
+
+test('a process that is always late still leaves a member that has no leader', async () => {
+  const { cluster, time, links, tree } = await withoutSpare();
+  cluster.member(A).hasNoLeader = true;
+  const read = tree.get('/');
+  await beBusy(time, 4_500);
+  expect(links.describe().find(({ use }) => use === 'current')?.endpoint).toBe(B);
+  await read;
+});
+
+/** As a member does that is cut off from the leader: it says so once, confirms no touch, and still answers probes. */
+function cutOff({ streams }: TwinMember): void {
+  for (const stream of streams) {
+    const deliver = stream.deliver.bind(stream);
+    stream.deliver = (items) => deliver(items.filter(({ touched }) => touched === undefined));
+    stream.deliver([{ stale: { ageMs: 1_500 } }]);
+  }
+}
+
+test('a client that only holds a session, and has no spare connection, leaves a member that is cut off', async () => {
+  const { cluster, time, links, connection } = await withoutSpare();
+  await beBusy(time, 15_000);
+  expect(links.warm).toBeUndefined();
+  cutOff(cluster.member(A));
+  await beBusy(time, 12_000);
+  expect([cluster.serving?.endpoint, connection.keeper.state.value]).toEqual([B, 'CONNECTED']);
+});
+
+test('a client that only holds a session leaves a member that is cut off, though the other had no leader either at first', async () => {
+  const { cluster, time, connection } = setUp({ session: SESSION });
+  await time.advance(11_000);
+  cluster.member(B).hasNoLeader = true;
+  cutOff(cluster.member(A));
+  await time.advance(1_500);
+  cluster.member(B).hasNoLeader = false;
+  await time.advance(12_000);
+  expect([cluster.serving?.endpoint, connection.keeper.state.value]).toEqual([B, 'CONNECTED']);
+});
+
+test('a process that is always late gets its spare connection in the end', async () => {
+  const { time, links } = await withoutSpare();
+  await beBusy(time, 130_000);
+  expect(links.warm?.endpoint).toBe(B);
+});
+
+test('a process that stood still reads what has come before it asks its member for a sign of life', async () => {
+  const { cluster, time, tree } = setUp({ endpoints: [A] });
+  const member = cluster.member(A);
+  tree.watch('/');
+  await time.advance(100);
+  const before = member.frames.length;
+  await time.stall(1_500);
+  expect(member.frames.length).toBe(before);
+  await time.advance(100);
+  expect(member.frames.length).toBe(before + 1);
+});

@@ -1,0 +1,129 @@
+/** Goal: thousands of clients do not flee from members that are only busy, nor all do the same thing at once. */
+import { describe, expect, test } from 'vitest';
+import { services } from '../../../src/rpc/definitions.js';
+import { A, B, setUp } from '../../support/client/connection-setup.js';
+import type { TwinCluster } from '../../support/client/twin.js';
+
+const C = 'c:1';
+
+function connections(cluster: TwinCluster): number[] {
+  return [...cluster.members.values()].map((member) => member.connections);
+}
+
+function sayStale(cluster: TwinCluster): void {
+  for (const { streams } of cluster.members.values())
+    for (const stream of streams) stream.deliver([{ stale: { ageMs: 1_600 } }]);
+}
+
+describe('a client stays', () => {
+  test('with a slow member while the other one is as slow', async () => {
+    const { cluster, time, tree } = setUp();
+    await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
+    for (const member of cluster.members.values()) member.isHung = true;
+    const set = tree.set('/x', 'second');
+    await time.advance(2_000);
+    expect([connections(cluster), cluster.serving!.endpoint]).toEqual([[1, 1], A]);
+    for (const member of cluster.members.values()) member.isHung = false;
+    await time.advance(10);
+    await set;
+    expect(cluster.serving!.endpoint).toBe(A);
+  });
+
+  test('with a member that is silent for about as long as the other one takes to answer', async () => {
+    const { cluster, time, tree } = setUp();
+    await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
+    const status = { hasQuorum: true, disk: 'ok', corrupt: false };
+    const answerLate = () => new Promise((resolve) => time.after(400, () => resolve(status)));
+    cluster.member(B).answers.set(services.Cluster.Status.path, answerLate);
+    cluster.member(A).isHung = true;
+    const set = tree.set('/x', 'second');
+    await time.advance(1_100);
+    cluster.member(A).isHung = false;
+    await time.advance(10);
+    await set;
+    expect([connections(cluster), cluster.serving!.endpoint]).toEqual([[1, 1], A]);
+  });
+
+  test('with a member that is silent for a while again and again', async () => {
+    const { cluster, time, tree } = setUp();
+    await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
+    for (const ms of [400, 600, 800]) {
+      cluster.member(A).isHung = true;
+      const set = tree.set('/x', String(ms));
+      await time.advance(ms);
+      cluster.member(A).isHung = false;
+      await time.advance(10);
+      await set;
+    }
+    expect([connections(cluster), cluster.serving!.endpoint]).toEqual([[1, 1], A]);
+  });
+
+  test('with a member that has no leader while the other has none, and leaves when it has', async () => {
+    const { cluster, time, tree } = setUp();
+    await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
+    for (const member of cluster.members.values()) member.hasNoLeader = true;
+    sayStale(cluster);
+    const got = tree.get('/x', { timeoutMs: 60_000 });
+    for (let i = 0; i < 40; i++) {
+      sayStale(cluster);
+      await time.advance(250);
+    }
+    expect([connections(cluster), cluster.serving!.endpoint]).toEqual([[1, 1], A]);
+    cluster.member(B).hasNoLeader = false;
+    await time.advance(10_000);
+    await got;
+    expect(cluster.serving!.endpoint).toBe(B);
+  });
+});
+
+test('a client stays with a member that has no leader for about as long as the other one takes to answer', async () => {
+  const { cluster, time, tree } = setUp();
+  await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
+  const status = { hasQuorum: true, disk: 'ok', corrupt: false };
+  const answerLate = () => new Promise((resolve) => time.after(800, () => resolve(status)));
+  cluster.member(B).answers.set(services.Cluster.Status.path, answerLate);
+  const [stream] = cluster.member(A).streams;
+  stream!.deliver([{ stale: { ageMs: 1_600 } }]);
+  await time.advance(1_500);
+  stream!.deliver([{ live: 20 }]);
+  await time.advance(3_000);
+  expect([connections(cluster), cluster.serving!.endpoint]).toEqual([[1, 1], A]);
+});
+
+describe('the place of the warm connection', () => {
+  test('is filled some time after a member died, not at once with everybody else', async () => {
+    const { cluster, time, tree } = setUp({ endpoints: [A, B, C] });
+    tree.watch('/');
+    await time.advance(10);
+    expect(connections(cluster)).toEqual([1, 1, 0]);
+    cluster.member(A).crash();
+    await time.advance(4_000);
+    expect([connections(cluster), cluster.serving!.endpoint]).toEqual([[1, 1, 0], B]);
+    await time.advance(6_000);
+    expect(connections(cluster)[2]).toBe(1);
+  });
+
+  test('is filled soon when the member in use falls silent', async () => {
+    const { cluster, time, tree } = setUp({ endpoints: [A, B, C] });
+    await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
+    cluster.member(A).crash();
+    await time.advance(10);
+    cluster.member(B).isHung = true;
+    const set = tree.set('/x', 'second');
+    await time.advance(2_500);
+    await set;
+    expect(cluster.serving!.endpoint).toBe(C);
+  });
+});
+
+test('a viewer leaves a hung member though the next one hangs as well', async () => {
+  const { cluster, time, tree } = setUp({ endpoints: [A, B, C] });
+  cluster.member(B).isHung = true;
+  const watch = tree.watch('/');
+  await time.advance(10);
+  expect(cluster.serving!.endpoint).toBe(A);
+  cluster.member(A).isHung = true;
+  await time.advance(6_000);
+  expect(cluster.member(C).streams.size).toBe(1);
+  await watch.close();
+});

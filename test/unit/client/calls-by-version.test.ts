@@ -1,0 +1,49 @@
+/** Goal: of a split service each call is counted for its version and for the share under which it ended, and a new version that fails is told of. */
+import { expect, test } from 'vitest';
+import { Balancing } from '../../../src/client/discovery/balancing.js';
+import type { Called } from '../../../src/client/discovery/call-book.js';
+import { balancingTerms } from '../../../src/client/discovery/terms.js';
+import { fieldsOf } from '../../../src/roll/split.js';
+import { SILENT } from '../../../src/roll/view.js';
+import { instance } from '../../support/instance.js';
+import { seeded } from './balancers/support.js';
+import { TestTime } from '../../support/client/test-time.js';
+
+test('calls are counted by version and share, and only a failure of the new version is urgent', () => {
+  const counted: Omit<Called, 'service'>[] = [];
+  let urgent = 0;
+  const termsAt = (weight: number) => {
+    const fields = fieldsOf({ tag: 'version', value: '8', weight, seed: 'x' });
+    return balancingTerms({}, { ...SILENT, fields }, '');
+  };
+  const host = {
+    ...{ service: 's', time: new TestTime(), random: seeded(), caller: () => 7, tell: () => {} },
+    counted: (called: Omit<Called, 'service'>) => void counted.push(called),
+    failed: () => void urgent++,
+  };
+  const balancing = new Balancing(host, balancingTerms({}, SILENT, ''));
+  balancing.setInstances(['7', '8'].map((version) => instance({ id: version, tags: { version } })));
+  const call = (version: string, result: 'ok' | 'error') =>
+    balancing.acquire({ tags: { version } })!.report(result, 1);
+  call('7', 'error');
+  call('8', 'error');
+  expect(urgent).toBe(0);
+  balancing.setTerms(termsAt(5));
+  call('7', 'error');
+  expect(urgent).toBe(0);
+  call('8', 'ok');
+  call('8', 'error');
+  expect(urgent).toBe(1);
+  balancing.setTerms({ ...termsAt(5), subset: 1 });
+  call('8', 'ok');
+  balancing.setTerms(termsAt(25));
+  call('8', 'ok');
+  const rows = counted.map(
+    ({ id, split, isNew, times }) => `${id} ${split} ${isNew} ${times.failures}/${times.count}`,
+  );
+  expect(rows).toEqual([
+    ...['7  false 1/1', '8  false 1/1'],
+    ...['7 x/5 false 1/1', '8 x/5 true 1/3', '8 x/25 true 0/1'],
+  ]);
+  balancing.close();
+});

@@ -1,0 +1,98 @@
+/** What those who watch the calls of a view are told: every attempt once, and every one that found nobody. */
+import { expect, test } from 'vitest';
+import { Balancing } from '../../../src/client/discovery/balancing.js';
+import { runPicked } from '../../../src/client/discovery/run.js';
+import { balancingTerms } from '../../../src/client/discovery/terms.js';
+import type { AcquireOptions, CallEvent, Picked } from '../../../src/client/index.js';
+import { SILENT } from '../../../src/roll/view.js';
+import { RollcallError } from '../../../src/types/errors.js';
+import { instance } from '../../support/instance.js';
+import { collectUncaught } from '../../support/uncaught.js';
+import { firstChoice, settle, TestTime } from '../../support/client/test-time.js';
+
+function setUp(...ids: readonly string[]) {
+  const time = new TestTime();
+  const ears = { tell: () => undefined, counted: () => undefined, failed: () => undefined };
+  const host = { service: 's', time, random: firstChoice, caller: () => 0, ...ears };
+  const options = { balancer: 'round-robin', balancing: { limits: { requestsMax: 1 } } } as const;
+  const balancing = new Balancing(host, balancingTerms(options, SILENT, ''));
+  balancing.setInstances(ids.map((id) => instance({ id })));
+  const calls: CallEvent[] = [];
+  const watching = balancing.calls.watch((call) => calls.push(call));
+  const acquire = (wanted: AcquireOptions): Picked => {
+    const picked = balancing.acquire(wanted);
+    if (picked === undefined) throw new RollcallError('NO_INSTANCE', 'nobody');
+    return picked;
+  };
+  return { time, balancing, calls, watching, acquire };
+}
+
+test('each attempt of a call is told once, with its number, its instance and what it took', async () => {
+  const { time, balancing, calls, acquire } = setUp('a', 'b');
+  const { attemptsMax } = balancing;
+  const run = runPicked(
+    { time, attemptsMax, acquire },
+    async (_, { attempt }) => {
+      await time.advance(attempt * 10);
+      if (attempt === 1) throw new Error('broken');
+    },
+    { idempotent: true },
+  );
+  await run;
+  const ended = { service: 's', code: undefined };
+  expect(calls).toEqual([
+    { ...ended, id: 'a', result: 'error', latencyMs: 10, attempt: 1 },
+    { ...ended, id: 'b', result: 'ok', latencyMs: 20, attempt: 2 },
+  ]);
+});
+
+test('what was called by hand is told as it was reported, and not again', () => {
+  const { calls, acquire } = setUp('a');
+  const picked = acquire({ attempt: 3 });
+  picked.report('error', 7);
+  picked.report('ok');
+  acquire({})[Symbol.dispose]();
+  expect(calls).toMatchObject([
+    { id: 'a', result: 'error', latencyMs: 7, attempt: 3 },
+    { id: 'a', result: 'cancelled', latencyMs: 0, attempt: 1 },
+  ]);
+});
+
+test('a call that finds nobody is told with the reason', () => {
+  const { calls, acquire } = setUp('a');
+  expect(() => acquire({ exclude: ['a'] })).toThrow('nobody');
+  using _ = acquire({});
+  expect(() => acquire({ attempt: 2 })).toThrowErrorMatchingInlineSnapshot(
+    `[RollcallError: OVERLOADED: s: every instance has reached its limit of requests, or is being probed]`,
+  );
+  const refused = { id: undefined, result: 'refused', latencyMs: 0 };
+  expect(calls).toMatchObject([
+    { ...refused, code: 'NO_INSTANCE', attempt: 1 },
+    { ...refused, code: 'OVERLOADED', attempt: 2 },
+  ]);
+});
+
+test('who has stopped watching, or watches a view that is closed, is told nothing', () => {
+  const { balancing, calls, watching, acquire } = setUp('a');
+  const late = acquire({});
+  watching[Symbol.dispose]();
+  late.report('ok');
+  balancing.calls.watch((call) => calls.push(call));
+  const later = acquire({});
+  balancing.close();
+  later.report('ok');
+  expect(calls).toEqual([]);
+});
+
+test('what a listener throws is its own: the call goes on, and the others are told', async () => {
+  const { balancing, calls, acquire } = setUp('a');
+  const thrown = collectUncaught();
+  const bad = new Error('bad listener');
+  balancing.calls.watch(() => {
+    throw bad;
+  });
+  balancing.calls.watch((call) => calls.push(call));
+  acquire({}).report('ok');
+  await settle();
+  expect([calls.length, thrown]).toEqual([2, [bad]]);
+});

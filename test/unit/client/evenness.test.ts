@@ -1,0 +1,37 @@
+/** Goal: members that were started again get clients before the others fail. */
+import { expect, test } from 'vitest';
+import type { Channel } from '../../../src/client/core/channel.js';
+import { isCrowded } from '../../../src/client/core/links.js';
+
+const usedBy = (clients: number | undefined) =>
+  ({
+    ask: async () => {
+      if (clients === undefined) throw new Error('too busy');
+      return { clients };
+    },
+  }) as unknown as Channel;
+
+/** Of a hundred clients that ask, how many move. */
+async function movers(here: number | undefined, there: number): Promise<number> {
+  let count = 0;
+  for (let i = 0; i < 100; i++) {
+    const random = { below: (bound: number) => Math.floor((i / 100) * bound) };
+    if (await isCrowded(usedBy(here), there, random)) count++;
+  }
+  return count;
+}
+
+test('of those who ask as many move as make it even', async () => {
+  expect(await movers(1_000, 0)).toBe(50);
+  expect(await movers(1_000, 400)).toBe(30);
+});
+
+test('a few more, or half as many again, are no reason', async () => {
+  expect(await movers(3, 0)).toBe(0);
+  expect(await movers(1_500, 1_000)).toBe(0);
+});
+
+test('nobody leaves a member that is slow to answer, or of an older build', async () => {
+  expect(await movers(undefined, 0)).toBe(0);
+  expect(await movers(0, 0)).toBe(0);
+});

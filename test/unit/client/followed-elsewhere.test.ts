@@ -1,0 +1,76 @@
+/**
+ * What else a client follows, when another cluster has taken the place of the first: a value, and who leads. Numbers of
+ * the two say nothing of each other, and the new cluster soon has the same ones. Method: watches that the test feeds.
+ */
+import { expect, test } from 'vitest';
+import { LockedOut, NO_LOG } from '../../../src/client/core/log.js';
+import { TreeWatch } from '../../../src/client/core/watch.js';
+import type { Leader } from '../../../src/client/index.js';
+import { observeLeaders } from '../../../src/client/recipes/election.js';
+import { NodeValue } from '../../../src/client/value.js';
+import type * as wire from '../../../src/gen/index.js';
+import { NODE_KINDS } from '../../../src/rpc/convert.js';
+import { RollcallError } from '../../../src/types/errors.js';
+import { settle, TestTime } from '../../support/client/test-time.js';
+import { NO_STAT } from '../../support/client/twin-stat.js';
+
+const PATH = '/election/candidate-0000000000';
+const EPHEMERAL = NODE_KINDS.indexOf('ephemeral');
+
+function snapshot(revision: number, path: string, data: string): wire.WatchResponse {
+  const stat = { ...NO_STAT, kind: EPHEMERAL, createRevision: revision, modifyRevision: revision };
+  const node = { path, data: Buffer.from(data), stat, nullData: false };
+  const nodes = [{ node, override: undefined }];
+  return { snapshot: { nodes, revision, complete: true, marked: false } } as never;
+}
+
+function setUp(path: string, scope: 'node' | 'children') {
+  const ignore = () => undefined;
+  const stream = { history: 'first.1', startWatch: ignore, stopWatch: ignore, checkAge: ignore };
+  const watch = new TreeWatch(stream, path, { scope });
+  const replace = (): void => {
+    stream.history = 'second.1';
+    watch.feed.startOver();
+  };
+  return { watch, replace };
+}
+
+test('a leader is that of the new cluster, whose node has the number of the former', async () => {
+  const { watch, replace } = setUp('/election', 'children');
+  const lockedOut = new LockedOut(NO_LOG, {});
+  const leaders = observeLeaders({ host: { watch: () => watch }, path: '/election', lockedOut });
+  const reader = leaders[Symbol.asyncIterator]();
+  const next = async () => String(((await reader.next()).value as Leader).value);
+  const first = next();
+  await settle();
+  watch.receive(snapshot(12, PATH, 'former'));
+  expect(await first).toBe('former');
+  const second = next();
+  replace();
+  watch.receive(snapshot(12, PATH, 'present'));
+  expect(await second).toBe('present');
+  await reader.return!();
+});
+
+test('a value that is the same there has the revision that it has there', async () => {
+  const { watch, replace } = setUp('/config', 'node');
+  const value = new NodeValue(
+    {
+      time: new TestTime(),
+      log: NO_LOG,
+      watch: () => watch,
+      read: async () => undefined,
+      late: (what) => new RollcallError('TIMEOUT', what),
+    },
+    '/config',
+    {},
+  );
+  watch.receive(snapshot(90, '/config', 'a'));
+  watch.confirm(90);
+  expect([value.value, value.revision, value.state]).toEqual(['a', 90, 'LIVE']);
+  replace();
+  watch.receive(snapshot(4, '/config', 'a'));
+  watch.confirm(4);
+  expect([value.value, value.revision, value.state]).toEqual(['a', 4, 'LIVE']);
+  await value.close();
+});

@@ -1,0 +1,102 @@
+/**
+ * What a breaker should do, said slowly: it remembers every call and the period of the breaker's life in which it
+ * began, where the real one tells that from latencies and counts in buckets.
+ */
+import type { BreakerState } from '../../../../src/client/api/balancing.js';
+import type { BreakerTerms } from '../../../../src/client/balancers/terms.js';
+
+export interface ModelCall {
+  readonly beganMs: number;
+  /** Number of half-openings before it began. */
+  readonly period: number;
+}
+
+interface Ended {
+  readonly endedMs: number;
+  readonly fails: boolean;
+  readonly isSlow: boolean;
+}
+
+export class BreakerModel {
+  state: BreakerState = 'CLOSED';
+  readonly #terms: BreakerTerms;
+  #period = 0;
+  #ended: Ended[] = [];
+  #probes: ModelCall[] = [];
+  #successes = 0;
+  #openings = 0;
+  #openUntilMs = 0;
+  #closedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(terms: BreakerTerms) {
+    this.#terms = terms;
+  }
+
+  pass(nowMs: number): BreakerState | undefined {
+    if (this.state !== 'OPEN' || nowMs < this.#openUntilMs) return undefined;
+    this.#period++;
+    this.#probes = [];
+    this.#successes = 0;
+    this.state = 'HALF_OPEN';
+    return this.state;
+  }
+
+  begin(nowMs: number): ModelCall | undefined {
+    const call = { beganMs: nowMs, period: this.#period };
+    if (this.state === 'CLOSED') return call;
+    if (this.state === 'OPEN') return undefined;
+    const out = this.#probes.filter(({ beganMs }) => nowMs - beganMs < this.#terms.openMs);
+    if (out.length >= this.#terms.probes) return undefined;
+    this.#probes.push(call);
+    return call;
+  }
+
+  cancel(call: ModelCall): void {
+    this.#probes = this.#probes.filter((probe) => probe !== call);
+  }
+
+  end(call: ModelCall, fails: boolean, nowMs: number): BreakerState | undefined {
+    this.cancel(call);
+    if (this.state === 'OPEN' || call.period !== this.#period) return undefined;
+    const isSlow = nowMs - call.beganMs >= this.#terms.slowMs;
+    if (this.state === 'HALF_OPEN') return this.#probed(fails || isSlow, nowMs);
+    this.#ended.push({ endedMs: nowMs, fails, isSlow });
+    return this.#isTooMuch({ fails, isSlow }, nowMs) ? this.#open(nowMs) : undefined;
+  }
+
+  #probed(isBad: boolean, nowMs: number): BreakerState | undefined {
+    if (isBad) return this.#open(nowMs);
+    this.#successes++;
+    if (this.#successes < this.#terms.probes) return undefined;
+    this.#closedAtMs = nowMs;
+    this.#ended = [];
+    this.state = 'CLOSED';
+    return this.state;
+  }
+
+  #isTooMuch({ fails, isSlow }: { fails: boolean; isSlow: boolean }, nowMs: number): boolean {
+    const { consecutiveFailures: row, windowMs, callsMin } = this.#terms;
+    const last = this.#ended.slice(-row);
+    if (fails && row > 0 && last.length === row && last.every((each) => each.fails)) return true;
+    const bucketMs = windowMs / 10;
+    const oldest = Math.floor(nowMs / bucketMs) - 9;
+    const recent = this.#ended.filter(({ endedMs }) => Math.floor(endedMs / bucketMs) >= oldest);
+    if (recent.length < callsMin || !(fails || isSlow)) return false;
+    const percent = (some: Ended[]): number => (some.length * 100) / recent.length;
+    const failed = percent(recent.filter((each) => each.fails));
+    const slow = percent(recent.filter((each) => each.isSlow));
+    const { failurePercent, slowPercent } = this.#terms;
+    return (failed > 0 && failed >= failurePercent) || (slow > 0 && slow >= slowPercent);
+  }
+
+  /** As with the least of all randomness. */
+  #open(nowMs: number): BreakerState {
+    const { openMs, openMaxMs } = this.#terms;
+    if (this.state === 'CLOSED' && nowMs - this.#closedAtMs >= openMaxMs) this.#openings = 0;
+    this.#openUntilMs = nowMs + Math.min(openMs * 2 ** this.#openings, openMaxMs) / 2;
+    this.#openings++;
+    this.#ended = [];
+    this.state = 'OPEN';
+    return this.state;
+  }
+}

@@ -1,0 +1,269 @@
+/** The breaker's three states, by examples and against a model that remembers every call. */
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import type { BreakerTerms } from '../../../../src/client/balancers/terms.js';
+import { Breaker } from '../../../../src/client/health/breaker.js';
+import { BreakerModel, type ModelCall } from './breaker-model.js';
+import { BREAKER, LEAST, MOST } from './fixtures.js';
+
+function breaker(changes: Partial<BreakerTerms> = {}, random = MOST): Breaker {
+  return new Breaker({ ...BREAKER, ...changes }, random);
+}
+
+function fail(target: Breaker, times: number, atMs: number): void {
+  for (let i = 0; i < times; i++) if (target.begin(atMs)) target.end('error', 0, atMs);
+}
+
+/** Fails until it opens, and waits until it is half open. */
+function openAgain(target: Breaker, nowMs: number): { openMs: number; untilMs: number } {
+  for (let i = 0; i < 9 && target.state !== 'OPEN'; i++) fail(target, 1, nowMs);
+  expect(target.state).toBe('OPEN');
+  const untilMs = target.nextDueMs();
+  expect(target.pass(untilMs - 0.5)).toBeUndefined();
+  expect(target.pass(untilMs)?.state).toBe('HALF_OPEN');
+  return { openMs: untilMs - nowMs, untilMs };
+}
+
+describe('a closed breaker', () => {
+  test('opens after failures in a row, and a success between them starts the row again', () => {
+    const target = breaker({ consecutiveFailures: 3, callsMin: 1_000 });
+    fail(target, 2, 0);
+    target.end('ok', 0, 0);
+    fail(target, 2, 0);
+    expect(target.state).toBe('CLOSED');
+    const change = target.end('error', 0, 0);
+    expect(change?.state).toBe('OPEN');
+    expect(change?.reason).toMatchInlineSnapshot(`"3 failures in a row"`);
+    expect(target.begin(0)).toBe(false);
+  });
+
+  test('opens at the rate of failures, from so many calls on', () => {
+    const target = breaker();
+    for (let i = 0; i < 10; i++) target.end('ok', 0, i);
+    for (let i = 0; i < 9; i++) expect(target.end('error', 0, i)).toBeUndefined();
+    const change = target.end('error', 0, 20);
+    expect(change?.state).toBe('OPEN');
+    expect(change?.reason).toMatchInlineSnapshot(`"50 % of 20 calls failed"`);
+  });
+
+  test('takes no account of what is older than its window', () => {
+    const target = breaker();
+    fail(target, 19, 0);
+    fail(target, 1, 10_000);
+    expect(target.state).toBe('CLOSED');
+  });
+
+  test('opens at the rate of slow calls, when there is such a thing', () => {
+    const target = breaker({ slowMs: 100, slowPercent: 80, callsMin: 10 });
+    for (let i = 0; i < 2; i++) target.end('ok', 99, 200);
+    for (let i = 0; i < 7; i++) expect(target.end('ok', 100, 200)).toBeUndefined();
+    expect(target.end('ok', 100, 200)?.reason).toMatchInlineSnapshot(
+      `"80 % of 10 calls were slow"`,
+    );
+    const patient = breaker({ callsMin: 1 });
+    expect(patient.end('ok', 1e9, 1e9)).toBeUndefined();
+  });
+});
+
+describe('an open breaker', () => {
+  test('is open for half of its time at least, and all of it at most', () => {
+    for (const [random, openMs] of [
+      [LEAST, 2_500],
+      [MOST, 5_000],
+    ] as const) {
+      const target = breaker({ consecutiveFailures: 1 }, random);
+      expect(openAgain(target, 1_000).openMs).toBe(openMs);
+    }
+  });
+
+  test('doubles its time at each return, up to the longest', () => {
+    const target = breaker({ consecutiveFailures: 1, openMaxMs: 18_000 });
+    let nowMs = 0;
+    const times: number[] = [];
+    for (let i = 0; i < 5; i++) {
+      const { openMs, untilMs } = openAgain(target, nowMs);
+      times.push(openMs);
+      nowMs = untilMs;
+    }
+    expect(times).toEqual([5_000, 10_000, 18_000, 18_000, 18_000]);
+  });
+
+  test('starts over with the doubling after it was closed for long, not before', () => {
+    const target = breaker({ consecutiveFailures: 1, probes: 1, openMaxMs: 60_000 });
+    const close = (atMs: number): void => {
+      target.begin(atMs);
+      expect(target.end('ok', 0, atMs)?.state).toBe('CLOSED');
+    };
+    const first = openAgain(target, 0);
+    close(first.untilMs);
+    const second = openAgain(target, first.untilMs + 59_999);
+    expect(second.openMs).toBe(10_000);
+    close(second.untilMs);
+    expect(openAgain(target, second.untilMs + 60_000).openMs).toBe(5_000);
+  });
+
+  test('counts nothing that ends meanwhile', () => {
+    const target = breaker({ consecutiveFailures: 1 });
+    fail(target, 1, 0);
+    const dueMs = target.nextDueMs();
+    expect(target.end('error', 5, 10)).toBeUndefined();
+    expect(target.end('ok', 5, 10)).toBeUndefined();
+    expect([target.state, target.nextDueMs()]).toEqual(['OPEN', dueMs]);
+  });
+});
+
+describe('a half-open breaker', () => {
+  function halfOpen(changes: Partial<BreakerTerms> = {}): { target: Breaker; nowMs: number } {
+    const target = breaker({ consecutiveFailures: 1, ...changes });
+    return { target, nowMs: openAgain(target, 0).untilMs };
+  }
+
+  test('lets a few through at once, and closes after as many successes', () => {
+    const { target, nowMs } = halfOpen();
+    expect([1, 2, 3, 4].map(() => target.begin(nowMs))).toEqual([true, true, true, false]);
+    expect(target.end('ok', 10, nowMs + 10)).toBeUndefined();
+    expect(target.begin(nowMs + 10)).toBe(true);
+    expect(target.end('ok', 20, nowMs + 20)).toBeUndefined();
+    expect(target.end('ok', 30, nowMs + 30)?.state).toBe('CLOSED');
+    expect(target.nextDueMs()).toBe(Number.POSITIVE_INFINITY);
+  });
+
+  test('counts its successes anew each time', () => {
+    const { target, nowMs } = halfOpen({ probes: 2 });
+    target.begin(nowMs);
+    target.end('ok', 0, nowMs);
+    const again = openAgain(target, nowMs);
+    target.begin(again.untilMs);
+    expect(target.end('ok', 0, again.untilMs)).toBeUndefined();
+  });
+
+  test('opens again at one failure, and at one slow call where calls can be slow', () => {
+    const failed = halfOpen();
+    failed.target.begin(failed.nowMs);
+    expect(failed.target.end('error', 1, failed.nowMs + 1)?.state).toBe('OPEN');
+    const slow = halfOpen({ slowMs: 50 });
+    slow.target.begin(slow.nowMs);
+    expect(slow.target.end('ok', 50, slow.nowMs + 50)?.state).toBe('OPEN');
+  });
+
+  test('takes back the place of a call that said nothing', () => {
+    const { target, nowMs } = halfOpen({ probes: 1 });
+    target.begin(nowMs);
+    expect(target.begin(nowMs)).toBe(false);
+    target.cancel(5, nowMs + 5);
+    expect(target.begin(nowMs + 5)).toBe(true);
+  });
+
+  test('is not blocked for ever by calls that never end', () => {
+    const { target, nowMs } = halfOpen({ probes: 1 });
+    target.begin(nowMs);
+    expect(target.begin(nowMs + 4_999)).toBe(false);
+    expect(target.begin(nowMs + 5_000)).toBe(true);
+    expect(target.begin(nowMs + 5_001)).toBe(false);
+  });
+
+  test('heeds no result and no cancellation of a call from before it opened', () => {
+    const { target, nowMs } = halfOpen({ probes: 1 });
+    expect(target.begin(nowMs)).toBe(true);
+    const beganMs = -1;
+    for (const result of ['ok', 'error'] as const) {
+      expect(target.end(result, nowMs + 5 - beganMs, nowMs + 5)).toBeUndefined();
+    }
+    target.cancel(nowMs + 5 - beganMs, nowMs + 5);
+    expect([target.state, target.begin(nowMs + 5)]).toEqual(['HALF_OPEN', false]);
+  });
+
+  test('that has closed heeds none either: they would open it at once', () => {
+    const { target, nowMs } = halfOpen({ probes: 1 });
+    target.begin(nowMs);
+    target.end('ok', 1, nowMs + 1);
+    expect(target.end('error', nowMs + 2, nowMs + 2)).toBeUndefined();
+    expect(target.end('error', 1, nowMs + 3)?.state).toBe('OPEN');
+  });
+
+  test('that has closed begins to count anew', () => {
+    const { target, nowMs } = halfOpen({ consecutiveFailures: 3, callsMin: 4, probes: 1 });
+    target.begin(nowMs);
+    expect(target.end('ok', 0, nowMs)?.state).toBe('CLOSED');
+    fail(target, 2, nowMs);
+    expect(target.state).toBe('CLOSED');
+    fail(target, 1, nowMs);
+    expect(target.state).toBe('OPEN');
+    const rate = halfOpen({ callsMin: 4, probes: 1 });
+    rate.target.retune({ ...BREAKER, callsMin: 4, probes: 1 });
+    rate.target.begin(rate.nowMs);
+    rate.target.end('ok', 0, rate.nowMs);
+    fail(rate.target, 3, rate.nowMs);
+    expect(rate.target.state).toBe('CLOSED');
+    fail(rate.target, 1, rate.nowMs);
+    expect(rate.target.state).toBe('OPEN');
+  });
+
+  test('finds its calls by clocks that round', () => {
+    const { target, nowMs } = halfOpen({ probes: 1 });
+    const beganMs = nowMs + 0.1 + 0.2;
+    target.begin(beganMs);
+    const endsMs = beganMs + 1 / 3;
+    expect(target.end('ok', endsMs - beganMs, endsMs)?.state).toBe('CLOSED');
+  });
+});
+
+test('a breaker with other terms keeps its state', () => {
+  const target = breaker({ consecutiveFailures: 1 });
+  fail(target, 1, 0);
+  target.retune({ ...BREAKER, windowMs: 500, probes: 1 });
+  expect(target.state).toBe('OPEN');
+  target.pass(target.nextDueMs());
+  expect([target.begin(6_000), target.begin(6_000)]).toEqual([true, false]);
+});
+
+/** Times are multiples of this, so that the model need not round. */
+const TICK_MS = 5;
+const anyStep = fc.record({
+  passes: fc.oneof({ weight: 6, arbitrary: fc.nat(4) }, fc.nat(40)),
+  act: fc.constantFrom('begin', 'begin', 'end', 'end', 'cancel' as const),
+  which: fc.nat(20),
+  fails: fc.constantFrom(true, false, false),
+});
+const anyTerms = fc.record({
+  consecutiveFailures: fc.constantFrom(0, 2, 4),
+  windowMs: fc.constantFrom(100, 400),
+  callsMin: fc.integer({ min: 1, max: 6 }),
+  failurePercent: fc.constantFrom(1, 50, 100),
+  slowMs: fc.constantFrom(20, Number.POSITIVE_INFINITY),
+  slowPercent: fc.constantFrom(30, 100),
+  openMs: fc.constantFrom(20, 50),
+  openMaxMs: fc.constantFrom(60, 500),
+  probes: fc.integer({ min: 1, max: 3 }),
+});
+
+test('a breaker is what a model is that remembers every call', () => {
+  fc.assert(
+    fc.property(anyTerms, fc.array(anyStep, { minLength: 100, maxLength: 200 }), (terms, steps) => {
+      const target = new Breaker(terms, LEAST);
+      const model = new BreakerModel(terms);
+      const underWay: ModelCall[] = [];
+      let nowMs = 0;
+      for (const { passes, act, which, fails } of steps) {
+        nowMs += passes * TICK_MS;
+        expect(target.pass(nowMs)?.state).toBe(model.pass(nowMs));
+        if (act === 'begin') {
+          const call = model.begin(nowMs);
+          expect(target.begin(nowMs)).toBe(call !== undefined);
+          if (call !== undefined) underWay.push(call);
+        } else if (underWay.length > 0) {
+          const [call] = underWay.splice(which % underWay.length, 1);
+          const latencyMs = nowMs - call!.beganMs;
+          if (act === 'cancel') {
+            target.cancel(latencyMs, nowMs);
+            model.cancel(call!);
+          } else {
+            const change = target.end(fails ? 'error' : 'ok', latencyMs, nowMs);
+            expect(change?.state).toBe(model.end(call!, fails, nowMs));
+          }
+        }
+        expect(target.state).toBe(model.state);
+      }
+    }),
+  );
+});

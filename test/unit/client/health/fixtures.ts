@@ -1,0 +1,75 @@
+/** Instances, terms and randomness for the tests of health and layers. */
+import fc from 'fast-check';
+import type {
+  BreakerTerms,
+  EjectionTerms,
+  LimitTerms,
+} from '../../../../src/client/balancers/terms.js';
+import { Health, type HealthChange, type HealthTerms } from '../../../../src/client/health/health.js';
+import { asRevision } from '../../../../src/types/ids.js';
+import type { Instance } from '../../../../src/types/instance.js';
+import type { Random } from '../../../../src/types/ports.js';
+import { instance } from '../../../support/instance.js';
+
+export const BREAKER: BreakerTerms = {
+  ...{ consecutiveFailures: 0, windowMs: 10_000, callsMin: 20, failurePercent: 50 },
+  ...{ slowMs: Number.POSITIVE_INFINITY, slowPercent: 100 },
+  ...{ openMs: 5_000, openMaxMs: 300_000, probes: 3 },
+};
+export const EJECTION: EjectionTerms = {
+  ...{ consecutiveErrors: 5, sweepMs: 10_000, baseMs: 30_000, maxMs: 300_000, maxPercent: 10 },
+  ...{ instancesMin: 5, deviations: 1.9, requestsMin: 100, failurePercent: 0 },
+};
+export const LIMITS: LimitTerms = { requestsMax: 2, serviceRequestsMax: 3 };
+
+/** Always the least, or always the most. */
+export const LEAST: Random = { below: () => 0 };
+export const MOST: Random = { below: (bound) => bound - 1 };
+
+export function instances(count: number): Instance[] {
+  return Array.from({ length: count }, (_, i) => instance({ id: `i${i}` }));
+}
+
+/** Another server, under the same id. */
+export function successor(of: Instance): Instance {
+  const revision = asRevision(of.createRevision + 1);
+  return { ...of, revision, createRevision: revision, incarnation: revision };
+}
+
+/** A book that has its first list, and what it told. */
+export function openBook(terms: Partial<HealthTerms>, list: readonly Instance[]) {
+  const all = {
+    ...{
+      ejection: undefined,
+      breaker: undefined,
+      serviceBreaker: undefined,
+      limits: undefined,
+      slowStartMs: 0,
+    },
+    ...terms,
+  };
+  const told: HealthChange[] = [];
+  const health = new Health(all, LEAST, (change) => told.push(change));
+  health.retain(list, 0);
+  return { health, told, types: () => told.map(({ id, type }) => `${id ?? 'service'} ${type}`) };
+}
+
+/** A call that begins and ends. */
+export function call(
+  health: Health,
+  id: string,
+  { at, result = 'ok', tookMs = 0 }: { at: number; result?: 'ok' | 'error'; tookMs?: number },
+): void {
+  if (health.begin(id, 0, at - tookMs) === 'go') health.end(id, result, tookMs, at);
+}
+
+/** Calls that fail; as many as eject it, unless stated. */
+export function fail(
+  health: Health,
+  id: string,
+  { at, times = 5 }: { at: number; times?: number },
+): void {
+  for (let i = 0; i < times; i++) call(health, id, { at, result: 'error' });
+}
+
+export const anyState = fc.constantFrom('STARTING', 'UP', 'UP', 'UP', 'DRAINING', 'DOWN' as const);

@@ -1,0 +1,328 @@
+/** The book of one view: what calls, lists and time make of who may be called. */
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { outMax } from '../../../../src/client/health/ejection.js';
+import { asRevision } from '../../../../src/types/ids.js';
+import type { Instance } from '../../../../src/types/instance.js';
+import { instance } from '../../../support/instance.js';
+import {
+  anyState,
+  BREAKER,
+  call,
+  EJECTION,
+  fail,
+  instances,
+  LIMITS,
+  openBook,
+  successor,
+} from './fixtures.js';
+
+const OPENS_AT_ONCE = { ...BREAKER, consecutiveFailures: 1, callsMin: 1_000_000 };
+
+describe('an ejected instance', () => {
+  test('is not usable until its time is up, and both are told', () => {
+    const { health, told } = openBook({ ejection: EJECTION }, instances(10));
+    const before = health.version;
+    fail(health, 'i3', { at: 1_000 });
+    expect([health.isUsable('i3'), health.isUsable('i4')]).toEqual([false, true]);
+    expect(health.stateOf('i3', 2_000)).toEqual({
+      ...{ breaker: 'CLOSED', ejectedForMs: 29_000, warmth: 1 },
+    });
+    expect(health.version).toBeGreaterThan(before);
+    // Rates are judged meanwhile, and find nothing.
+    expect(health.nextDueMs()).toBe(11_000);
+    health.pass(11_000);
+    expect(health.nextDueMs()).toBe(31_000);
+    const out = health.version;
+    health.pass(30_999);
+    expect([health.isUsable('i3'), health.version]).toEqual([false, out]);
+    health.pass(31_000);
+    expect(health.isUsable('i3')).toBe(true);
+    expect(health.version).toBeGreaterThan(out);
+    expect(told.map(({ id, type }) => [id, type])).toEqual([
+      ['i3', 'ejected'],
+      ['i3', 'readmitted'],
+    ]);
+    expect(told.map(({ reason }) => reason)).toMatchInlineSnapshot(`
+      [
+        "5 errors in a row",
+        "its time is up",
+      ]
+    `);
+    expect(health.nextDueMs()).toBe(Infinity);
+  });
+
+  test('is not ejected again by calls that began before it was let in', () => {
+    const { health } = openBook({ ejection: EJECTION }, instances(10));
+    for (let i = 0; i < 9; i++) health.begin('i0', 0, 0);
+    fail(health, 'i0', { at: 0 });
+    health.pass(30_000);
+    for (let i = 0; i < 9; i++) health.end('i0', 'error', 30_001, 30_001);
+    expect(health.isUsable('i0')).toBe(true);
+  });
+
+  test('that is called all the same is not judged by that', () => {
+    const { health, types } = openBook({ ejection: EJECTION }, instances(10));
+    fail(health, 'i0', { at: 0, times: 50 });
+    expect(types()).toEqual(['i0 ejected']);
+  });
+
+  test('comes back when the list shrinks below its share', () => {
+    const list = instances(20);
+    const { health, told } = openBook({ ejection: EJECTION }, list);
+    fail(health, 'i0', { at: 0 });
+    fail(health, 'i1', { at: 1 });
+    health.retain(list.slice(0, 10), 2);
+    expect([health.isUsable('i0'), health.isUsable('i1')]).toEqual([true, false]);
+    health.retain(list.slice(1, 2), 3);
+    expect(health.isUsable('i1')).toBe(true);
+    expect(told.slice(2).map(({ reason }) => reason)).toMatchInlineSnapshot(`
+      [
+        "too few are left",
+        "too few are left",
+      ]
+    `);
+  });
+
+  test('is never the only one that is UP', () => {
+    const [a, b] = instances(2) as [Instance, Instance];
+    const { health } = openBook({ ejection: EJECTION }, [a, { ...b, state: 'DOWN' }]);
+    fail(health, 'i0', { at: 0 });
+    expect(health.isUsable('i0')).toBe(true);
+  });
+
+  test('is found by its rate too, when the sweep is due', () => {
+    const { health, told } = openBook({ ejection: EJECTION }, instances(10));
+    for (let i = 0; i < 10; i++) {
+      for (let n = 0; n < 100; n++) {
+        call(health, `i${i}`, { at: 50, result: i === 7 && n % 2 === 0 ? 'error' : 'ok' });
+      }
+    }
+    expect(health.nextDueMs()).toBe(10_050);
+    health.pass(10_050);
+    expect(told[0]).toMatchObject({ id: 'i7', type: 'ejected' });
+    expect(told[0]!.reason).toMatchInlineSnapshot(
+      `"50 % of 100 calls succeeded, less than 66.5 %"`,
+    );
+  });
+});
+
+test('those that are due one after the other are looked at together', () => {
+  const { health } = openBook({ ejection: { ...EJECTION, deviations: 0 } }, instances(30));
+  for (let i = 0; i < 3; i++) fail(health, `i${i}`, { at: i * 8 });
+  health.pass(30_000);
+  expect([health.isUsable('i0'), health.isUsable('i1')]).toEqual([true, false]);
+  expect(health.nextDueMs()).toBe(30_020);
+  health.pass(30_020);
+  expect([health.isUsable('i1'), health.isUsable('i2')]).toEqual([true, true]);
+});
+
+describe('an instance that', () => {
+  const terms = { ejection: EJECTION, breaker: { ...BREAKER, callsMin: 8 } };
+
+  test('left and came back is not what it was', () => {
+    const list = instances(10);
+    const { health } = openBook(terms, list);
+    fail(health, 'i0', { at: 0 });
+    health.retain(list.slice(1), 1);
+    health.retain(list, 2);
+    expect([health.isUsable('i0'), health.stateOf('i0', 2).ejectedForMs]).toEqual([true, 0]);
+  });
+
+  test('left is not spoken of again, and its place is free', () => {
+    const list = instances(10);
+    const { health, types } = openBook({ ejection: { ...EJECTION, deviations: 0 } }, list);
+    health.begin('i0', 0, 0);
+    fail(health, 'i0', { at: 0 });
+    expect(health.nextDueMs()).toBe(30_000);
+    health.retain(list.slice(1), 1);
+    fail(health, 'i1', { at: 5_000 });
+    expect(types()).toEqual(['i0 ejected', 'i1 ejected']);
+    health.pass(30_000);
+    expect([types().length, health.nextDueMs()]).toEqual([2, 35_000]);
+  });
+
+  test('left and came back during a call is not judged by that call, but by others', () => {
+    const list = instances(10);
+    const { health } = openBook(terms, list);
+    for (let i = 0; i < 200; i++) call(health, 'i1', { at: 0 });
+    for (let i = 0; i < 9; i++) health.begin('i0', i, 0);
+    health.retain(list.slice(1), 100);
+    health.end('i0', 'error', 200, 200);
+    health.retain(list, 300);
+    for (let i = 0; i < 7; i++) health.end('i0', 'error', 400, 400);
+    expect(health.isUsable('i0')).toBe(true);
+    fail(health, 'i0', { at: 400 });
+    expect(health.isUsable('i0')).toBe(false);
+  });
+
+  test.each([
+    ['is replaced under its id', successor(instance({ id: 'i0' }))],
+    ['is taken over by another process', { ...instance({ id: 'i0' }), incarnation: asRevision(7) }],
+  ])('%s is judged anew, and not by calls to the former', (_, next) => {
+    const list = instances(10);
+    const { health, types } = openBook(terms, list);
+    for (let i = 0; i < 200; i++) call(health, 'i1', { at: 0 });
+    for (let i = 0; i < 30; i++) health.begin('i0', i, 0);
+    fail(health, 'i0', { at: 0, times: 8 });
+    expect(types()).toEqual(['i0 ejected', 'i0 opened']);
+    health.retain([next, ...list.slice(1)], 100);
+    expect(types().slice(2)).toEqual(['i0 readmitted', 'i0 closed']);
+    call(health, 'i0', { at: 120 });
+    for (let i = 0; i < 30; i++) health.end('i0', 'error', 150, 150);
+    expect(health.stateOf('i0', 150)).toMatchObject({ breaker: 'CLOSED', ejectedForMs: 0 });
+    fail(health, 'i0', { at: 200 });
+    expect(health.isUsable('i0')).toBe(false);
+  });
+
+  test('only changes stays what it is', () => {
+    const list = instances(10);
+    const { health } = openBook(terms, list);
+    fail(health, 'i0', { at: 0 });
+    health.retain([{ ...list[0]!, weight: 1, revision: asRevision(9) }, ...list.slice(1)], 1);
+    expect(health.isUsable('i0')).toBe(false);
+  });
+
+  test('was never called, or is not known, is usable', () => {
+    const { health } = openBook(terms, []);
+    expect([health.isUsable('nobody'), health.warmth('nobody', 0)]).toEqual([true, 1]);
+    expect(health.stateOf('nobody', 0)).toEqual({ breaker: 'CLOSED', ejectedForMs: 0, warmth: 1 });
+  });
+});
+
+describe('other terms', () => {
+  test('keep who is out, unless fewer may be', () => {
+    const { health, types } = openBook({ ejection: EJECTION }, instances(20));
+    fail(health, 'i0', { at: 0 });
+    fail(health, 'i1', { at: 1 });
+    const ejection = { ...EJECTION, maxPercent: 5 };
+    const others = {
+      breaker: undefined,
+      serviceBreaker: undefined,
+      limits: undefined,
+      slowStartMs: 0,
+    };
+    health.retune({ ...others, ejection }, 2);
+    expect([health.isUsable('i0'), health.isUsable('i1')]).toEqual([true, false]);
+    health.pass(health.nextDueMs());
+    expect(types().at(-1)).toBe('i1 readmitted');
+  });
+
+  test('that turn things off set everybody free, and say so', () => {
+    const breaker = { ...OPENS_AT_ONCE, consecutiveFailures: 5 };
+    const terms = { ejection: EJECTION, breaker, serviceBreaker: breaker };
+    const { health, types } = openBook(terms, instances(10));
+    fail(health, 'i0', { at: 0 });
+    expect(types()).toEqual(['service opened', 'i0 opened', 'i0 ejected']);
+    const off = {
+      ejection: undefined,
+      breaker: undefined,
+      serviceBreaker: undefined,
+      limits: undefined,
+      slowStartMs: 0,
+    };
+    const before = health.version;
+    health.retune(off, 1);
+    expect(types().slice(3).sort()).toEqual(['i0 closed', 'i0 readmitted', 'service closed']);
+    expect([health.isUsable('i0'), health.nextDueMs()]).toEqual([true, Infinity]);
+    expect(health.version).toBeGreaterThan(before);
+    health.retune({ ...off, ...terms }, 2);
+    fail(health, 'i0', { at: 2, times: 4 });
+    expect(health.isUsable('i0')).toBe(true);
+  });
+});
+
+describe('a calm book', () => {
+  test('asks for no timer, and its version stands still', () => {
+    const list = instances(10);
+    const terms = { ejection: { ...EJECTION, deviations: 0 }, breaker: BREAKER, limits: LIMITS };
+    const { health, told } = openBook({ ...terms, slowStartMs: 1_000 }, list);
+    const { version } = health;
+    for (let i = 0; i < 100; i++) call(health, `i${i % 10}`, { at: i, tookMs: 1 });
+    health.pass(1_000);
+    expect([health.version, health.nextDueMs(), told]).toEqual([version, Infinity, []]);
+  });
+
+  test('takes twenty thousand instances', () => {
+    const list = instances(20_000);
+    // Breakers are there, and none opens: the service's would refuse the rest.
+    const breaker = { ...BREAKER, callsMin: 1_000_000 };
+    const { health } = openBook({ ejection: EJECTION, breaker, slowStartMs: 1_000 }, list);
+    for (let i = 0; i < 20_000; i++) fail(health, `i${i}`, { at: i / 10 });
+    const out = list.filter(({ id }) => !health.isUsable(id)).length;
+    expect(out).toBe(2_000);
+    health.retain([...list, instance({ id: 'new' })], 3_000);
+    expect(health.warmth('new', 3_000)).toBe(0.1);
+    health.pass(1e9);
+    expect(list.every(({ id }) => health.isUsable(id))).toBe(true);
+  });
+
+  test('is not confused by an id that is in a list twice', () => {
+    const [a] = instances(1) as [Instance];
+    const { health } = openBook({ ejection: EJECTION, slowStartMs: 1_000 }, [a, a]);
+    fail(health, 'i0', { at: 0, times: 50 });
+    health.retain([a], 1);
+    expect(health.isUsable('i0')).toBe(true);
+  });
+});
+
+const anyAct = fc.record({
+  passes: fc.nat(9_000),
+  act: fc.constantFrom('fail', 'fail', 'succeed', 'begin', 'end', 'list', 'renew' as const),
+  which: fc.nat(11),
+  many: fc.nat(12),
+  states: fc.array(anyState, { minLength: 12, maxLength: 12 }),
+});
+
+test('whatever happens, no more are ejected than may be, and what is due is done when it is due', () => {
+  const percents = fc.constantFrom(0, 10, 30, 100);
+  fc.assert(
+    fc.property(percents, fc.array(anyAct, { maxLength: 80 }), (maxPercent, acts) => {
+      let list = instances(12);
+      const { health, told } = openBook(
+        { ejection: { ...EJECTION, maxPercent }, breaker: { ...BREAKER, callsMin: 9 } },
+        list,
+      );
+      const began: { id: string; atMs: number }[] = [];
+      let nowMs = 0;
+      for (const { passes, act, which, many, states } of acts) {
+        nowMs += passes;
+        health.pass(nowMs);
+        expect(health.nextDueMs()).toBeGreaterThan(nowMs);
+        const id = `i${which}`;
+        if (act === 'fail') fail(health, id, { at: nowMs, times: many });
+        else if (act === 'succeed') call(health, id, { at: nowMs });
+        else if (act === 'begin' && health.begin(id, 0, nowMs) === 'go') {
+          began.push({ id, atMs: nowMs });
+        } else if (act === 'end' && began.length > 0) {
+          const [ended] = began.splice(which % began.length, 1);
+          health.end(ended!.id, many > 6 ? 'error' : 'ok', nowMs - ended!.atMs, nowMs);
+        } else if (act === 'list') {
+          list = instances(12).flatMap((each, i) =>
+            i % (many + 1) === 0 && i > 0 ? [] : [{ ...each, state: states[i]! }],
+          );
+          health.retain(list, nowMs);
+        } else if (act === 'renew') {
+          list = list.map((each) => (each.id === id ? successor(each) : each));
+          health.retain(list, nowMs);
+        }
+        const up = list.filter(({ state }) => state === 'UP');
+        const out = up.filter((each) => health.stateOf(each.id, nowMs).ejectedForMs > 0);
+        expect(out.length).toBeLessThanOrEqual(outMax(up.length, maxPercent));
+        for (const each of list) {
+          const { breaker, ejectedForMs } = health.stateOf(each.id, nowMs);
+          expect(health.isUsable(each.id)).toBe(breaker !== 'OPEN' && ejectedForMs === 0);
+          expect(health.isOnTrial(each.id)).toBe(breaker === 'HALF_OPEN');
+        }
+      }
+      for (const { id, atMs } of began) health.end(id, 'cancelled', nowMs - atMs, nowMs);
+      const turns = told.filter(({ type }) => type === 'ejected' || type === 'readmitted');
+      for (const { id } of list) {
+        const own = turns.filter((each) => each.id === id).map(({ type }) => type);
+        expect(own.some((type, i) => i > 0 && type === 'readmitted' && own[i - 1] === type)).toBe(
+          false,
+        );
+      }
+    }),
+  );
+});

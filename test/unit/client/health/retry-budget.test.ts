@@ -1,0 +1,92 @@
+/** How much may be tried again. */
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { RetryBudget } from '../../../../src/client/health/retry-budget.js';
+
+function budget(budgetPercent: number, retriesMin: number): RetryBudget {
+  return new RetryBudget({ budgetPercent, retriesMin });
+}
+
+function takeAll(target: RetryBudget, nowMs: number): number {
+  let taken = 0;
+  while (taken < 100_000 && target.take(nowMs)) taken++;
+  return taken;
+}
+
+/** As the budget counts: by whole seconds, the present one among them. */
+function within(nowMs: number, seconds: number): (atMs: number) => boolean {
+  const oldest = Math.floor(nowMs / 1_000) - (seconds - 1);
+  return (atMs) => Math.floor(atMs / 1_000) >= oldest;
+}
+
+describe('a budget of retries', () => {
+  test('is a share of the calls of the last ten seconds', () => {
+    const target = budget(20, 0);
+    for (let i = 0; i < 100; i++) target.called(i * 10);
+    expect(takeAll(target, 1_000)).toBe(20);
+    expect(takeAll(target, 9_999)).toBe(0);
+    for (let i = 0; i < 10; i++) target.called(20_000);
+    expect(takeAll(target, 20_000)).toBe(2);
+  });
+
+  test('has a few a second for those that call little, and saves no more than one second of them', () => {
+    const target = budget(0, 3);
+    expect(takeAll(target, 0)).toBe(3);
+    expect([takeAll(target, 333), takeAll(target, 334)]).toEqual([0, 1]);
+    expect(takeAll(target, 60_000)).toBe(3);
+  });
+
+  test('of less than one a second still comes to one', () => {
+    const target = budget(0, 0.1);
+    expect(takeAll(target, 0)).toBe(1);
+    expect([takeAll(target, 9_999), takeAll(target, 10_001)]).toEqual([0, 1]);
+  });
+
+  test('of nothing allows nothing, ever', () => {
+    const target = budget(0, 0);
+    for (let i = 0; i < 1_000; i++) target.called(i);
+    expect(takeAll(target, 0) + takeAll(target, 1e9)).toBe(0);
+  });
+
+  test('with other terms keeps count', () => {
+    const target = budget(50, 5);
+    for (let i = 0; i < 100; i++) target.called(0);
+    for (let i = 0; i < 20; i++) target.take(0);
+    target.retune({ budgetPercent: 25, retriesMin: 1 });
+    expect(takeAll(target, 0)).toBe(5 + 1);
+  });
+
+  test('is never exceeded', () => {
+    const step = fc.record({
+      passes: fc.oneof(fc.nat(50), fc.nat(4_000)),
+      calls: fc.nat(20),
+      tries: fc.nat(20),
+    });
+    const terms = [fc.integer({ min: 0, max: 100 }), fc.integer({ min: 0, max: 5 })] as const;
+    fc.assert(
+      fc.property(...terms, fc.array(step, { maxLength: 60 }), (percent, least, steps) => {
+        const target = budget(percent, least);
+        const calls: number[] = [];
+        const retries: number[] = [];
+        let nowMs = 0;
+        for (const { passes, calls: count, tries } of steps) {
+          nowMs += passes;
+          for (let i = 0; i < count; i++) {
+            target.called(nowMs);
+            calls.push(nowMs);
+          }
+          const before = retries.length;
+          for (let i = 0; i < tries; i++) if (target.take(nowMs)) retries.push(nowMs);
+          if (retries.length === before) continue;
+          // Those on top may come when the calls that paid for the others are older than ten seconds.
+          const paying = within(nowMs, least === 0 ? 10 : 20);
+          const paid = (percent * calls.filter(paying).length) / 100;
+          const taken = retries.filter(within(nowMs, 10)).length;
+          expect(taken).toBeLessThanOrEqual(paid + least * (10 + 1));
+        }
+        const all = (percent * calls.length) / 100 + (least * nowMs) / 1_000 + least;
+        expect(retries.length).toBeLessThanOrEqual(all);
+      }),
+    );
+  });
+});

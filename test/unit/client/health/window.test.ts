@@ -1,0 +1,58 @@
+/** Counts over a sliding window, against a list of everything that happened. */
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { SlidingCounts } from '../../../../src/client/health/window.js';
+
+describe('a sliding window', () => {
+  test('forgets what is older than it is long', () => {
+    const counts = new SlidingCounts(2, 1000);
+    counts.add(0, 0);
+    counts.add(1, 950);
+    expect([counts.total(0, 999), counts.total(1, 999)]).toEqual([1, 1]);
+    expect([counts.total(0, 1000), counts.total(1, 1000)]).toEqual([0, 1]);
+    expect(counts.total(1, 1900)).toBe(0);
+  });
+
+  test('forgets everything after a long silence', () => {
+    const counts = new SlidingCounts(1, 1000);
+    for (let i = 0; i < 10; i++) counts.add(0, i * 100);
+    expect(counts.total(0, 1e12)).toBe(0);
+  });
+
+  test('goes on where it was when the clock goes back', () => {
+    const counts = new SlidingCounts(1, 1000);
+    counts.add(0, 5000);
+    counts.add(0, 4000);
+    expect(counts.total(0, 5000)).toBe(2);
+    expect(counts.total(0, 5999)).toBe(2);
+  });
+
+  test('counts clocks that begin below zero', () => {
+    const counts = new SlidingCounts(1, 100);
+    counts.add(0, -85);
+    counts.add(0, -5);
+    expect([counts.total(0, 0), counts.total(0, 10)]).toEqual([2, 1]);
+  });
+
+  test('agrees with a list of everything', () => {
+    const step = fc.record({ kind: fc.nat(2), passes: fc.oneof(fc.nat(30), fc.nat(1500)) });
+    fc.assert(
+      fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
+        const counts = new SlidingCounts(3, 1000);
+        const all: { kind: number; bucket: number }[] = [];
+        let nowMs = 0;
+        for (const { kind, passes } of steps) {
+          nowMs += passes;
+          const bucket = Math.floor(nowMs / 100);
+          all.push({ kind, bucket });
+          counts.add(kind, nowMs);
+          const recent = all.filter((each) => each.bucket > bucket - 10);
+          for (const asked of [0, 1, 2]) {
+            const expected = recent.filter((each) => each.kind === asked).length;
+            expect(counts.total(asked, nowMs)).toBe(expected);
+          }
+        }
+      }),
+    );
+  });
+});

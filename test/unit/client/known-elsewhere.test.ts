@@ -1,0 +1,72 @@
+/** What a view shows when another cluster has taken the place of the one that it followed. */
+import { expect, test } from 'vitest';
+import { events, nodes, setUp, shown, snapshot } from '../../support/client/known-setup.js';
+import { settle } from '../../support/client/test-time.js';
+
+const OTHER = 'c2.1';
+
+function started(ids: string) {
+  const view = setUp();
+  view.watch.receive(snapshot(90, nodes(ids)));
+  view.watch.confirm(90);
+  view.seen.length = 0;
+  const replace = (history = OTHER): void => {
+    view.stream.history = history;
+    view.watch.doubt(2_500);
+    view.watch.feed.startOver();
+  };
+  return { ...view, replace };
+}
+
+test('is its list, of whatever revision, and nobody of the former', () => {
+  const { known, watch, replace, seen } = started('abcdef');
+  replace();
+  watch.receive(snapshot(4, nodes('z')));
+  watch.confirm(4);
+  expect([shown(known), known.revision]).toEqual(['LIVE z', 4]);
+  expect(seen).toEqual(['STALE abcdef', 'STALE z', 'LIVE z']);
+});
+
+test('is the former list, STALE, while nobody is there, until that is confirmed', async () => {
+  const { known, watch, replace, reads, seen, time } = started('abc');
+  replace();
+  watch.receive(snapshot(1, []));
+  watch.confirm(2);
+  await time.advance(2_900);
+  expect([reads.length, new Set(seen)]).toEqual([0, new Set(['STALE abc'])]);
+  await time.advance(200);
+  reads[0]!.resolve({ instances: [], revision: 2, history: OTHER });
+  await settle();
+  expect([shown(known), known.ageMs]).toEqual(['CONFIRMED_EMPTY ', 0]);
+});
+
+test('is not nobody by a read that the former cluster has answered', async () => {
+  const { known, watch, replace, reads, time } = started('abc');
+  replace();
+  watch.receive(snapshot(1, []));
+  await time.advance(3_100);
+  reads[0]!.resolve({ instances: [], revision: 95, history: 'c1.1' });
+  await settle();
+  expect(shown(known)).toBe('STALE abc');
+});
+
+test('shows servers as they register there', () => {
+  const { known, watch, replace, seen } = started('abc');
+  replace();
+  watch.receive(snapshot(1, []));
+  watch.confirm(2);
+  watch.receive(events(3, 'join', { ids: 'a' }));
+  watch.receive(events(4, 'join', { ids: 'b' }));
+  expect(shown(known)).toBe('LIVE ab');
+  expect(seen).toEqual(['STALE abc', 'LIVE a', 'LIVE ab']);
+});
+
+test('takes a loss after a recovery of its cluster for what it is: servers that have not come back yet', () => {
+  const { known, watch, replace } = started('abcdef');
+  replace('c1.2.m');
+  watch.receive(snapshot(4_000_000, nodes('a')));
+  watch.confirm(4_000_000);
+  expect(shown(known)).toBe('LIVE abcdef');
+  watch.receive(events(4_000_001, 'leave', { ids: 'a', cause: 'expiry' }));
+  expect(shown(known)).toBe('LIVE bcdef');
+});

@@ -1,0 +1,150 @@
+/** How the load is spread between near and far, against the formula said another way. */
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import type { Pick } from '../../../../src/client/balancers/balancer.js';
+import { type Candidate, choose } from '../../../../src/client/balancers/layers.js';
+import { Loads } from '../../../../src/client/balancers/loads.js';
+import { instance } from '../../../support/instance.js';
+
+interface Told {
+  readonly zone: string;
+  readonly weight?: number;
+  readonly isUsable?: boolean;
+}
+
+const loads = new Loads();
+
+function candidates(told: readonly Told[]): Candidate[] {
+  return told.map(({ zone, weight = 100, isUsable = true }, i) => ({
+    ...{ instance: instance({ id: `i${i}`, zone, weight }), load: loads.loadOf(`i${i}`) },
+    ...{ weight, isUsable, isOnTrial: false },
+  }));
+}
+
+function many(zone: string, count: number, isUsable = true): Told[] {
+  return Array.from({ length: count }, () => ({ zone, isUsable }));
+}
+
+function layered(
+  told: readonly Told[],
+  changes: { zone?: string; overprovisioning?: number } = {},
+) {
+  const terms = { zone: 'here', overprovisioning: 140, failover: undefined, panicPercent: 0 };
+  return choose(candidates(told), { ...terms, ...changes });
+}
+
+function shares(picks: readonly Pick[]): Record<string, number> {
+  const total = picks.reduce((sum, { weight }) => sum + weight, 0);
+  const found: Record<string, number> = {};
+  for (const { instance: each, weight } of picks) {
+    found[each.zone] = (found[each.zone] ?? 0) + weight / total;
+  }
+  return found;
+}
+
+describe('zones', () => {
+  test('keep the load near while the near ones bear it, and name the far ones for retries', () => {
+    const { picks, spare } = layered([...many('here', 3), ...many('there', 5)]);
+    expect(picks.map(({ instance: { zone } }) => zone)).toEqual(['here', 'here', 'here']);
+    expect(spare.length).toBe(5);
+  });
+
+  test.each([
+    [10, 0, 1, 'all are fit'],
+    [8, 2, 1, 'enough: 140 × 0.8 > 100'],
+    [5, 5, 0.7, '140 × 0.5'],
+    [1, 9, 0.14, '140 × 0.1'],
+  ])('give %i fit and %i unfit near ones %f of it: %s', (fit, unfit, share) => {
+    const told = [...many('here', fit), ...many('here', unfit, false), ...many('there', 4)];
+    const found = shares(layered(told).picks);
+    expect(found.here).toBeCloseTo(share, 12);
+    expect(found.there ?? 0).toBeCloseTo(1 - share, 12);
+  });
+
+  test('send all of it away when nobody near is fit, or there', () => {
+    for (const near of [many('here', 3, false), []]) {
+      const found = shares(layered([...near, ...many('there', 3), ...many('else', 1)]).picks);
+      expect(found).toEqual({ there: 0.75, else: 0.25 });
+    }
+  });
+
+  test('keep all of it when there is nobody elsewhere', () => {
+    const found = layered([...many('here', 1), ...many('here', 9, false)]);
+    expect([found.picks.length, found.spare.length]).toEqual([1, 0]);
+  });
+
+  test('mean nothing where no zone is said', () => {
+    const told = [...many('here', 1), ...many('', 1), ...many('there', 2)];
+    expect(shares(layered(told, { zone: '' }).picks)).toEqual({ here: 0.25, '': 0.25, there: 0.5 });
+  });
+
+  test('are by weight, not by count', () => {
+    const told = [
+      { zone: 'here', weight: 300, isUsable: false },
+      { zone: 'here', weight: 100 },
+      { zone: 'there', weight: 100 },
+    ];
+    expect(shares(layered(told).picks).here).toBeCloseTo(0.35, 12);
+  });
+
+  test('do not miss those that start or drain: the near ones bear what they bore', () => {
+    const told = [...many('here', 2), ...many('there', 2)];
+    const starting = candidates(many('here', 8)).map((each, i) => ({
+      ...each,
+      instance: { ...each.instance, id: `s${i}`, state: 'STARTING' as const },
+    }));
+    const terms = { zone: 'here', overprovisioning: 140, failover: undefined, panicPercent: 50 };
+    const found = choose([...candidates(told), ...starting], terms);
+    expect(shares(found.picks)).toEqual({ here: 1 });
+  });
+
+  test('hold for a last resort too', () => {
+    const draining = candidates([...many('here', 1), ...many('there', 2)]).map((each) => ({
+      ...each,
+      instance: { ...each.instance, state: 'DRAINING' as const },
+    }));
+    const terms = { zone: 'here', overprovisioning: 100, failover: undefined, panicPercent: 50 };
+    expect(shares(choose(draining, terms).picks)).toEqual({ here: 1 });
+  });
+
+  test('may be a thousand, of twenty thousand instances', () => {
+    const told = Array.from({ length: 20_000 }, (_, i) => ({
+      ...{ zone: `z${i % 1_000}`, isUsable: i % 2_000 !== 0 },
+    }));
+    const found = shares(layered(told, { zone: 'z0' }).picks);
+    expect(Object.keys(found).length).toBe(1_000);
+    expect(found.z0).toBeCloseTo(0.7, 9);
+    expect(found.z1).toBeCloseTo(0.3 / 999, 9);
+  });
+
+  test('have the shares of the formula', () => {
+    const one = fc.record({
+      zone: fc.constantFrom('here', 'there', 'else', ''),
+      weight: fc.oneof(fc.nat(1_000), fc.double({ min: 1e-3, max: 1e5, noNaN: true })),
+      isUsable: fc.boolean(),
+    });
+    fc.assert(
+      fc.property(
+        fc.array(one, { minLength: 1, maxLength: 40 }),
+        fc.integer({ min: 100, max: 400 }),
+        (told, over) => {
+          const sum = (some: readonly Told[]): number =>
+            some.reduce((total, { weight = 0 }) => total + weight, 0);
+          const fit = told.filter(({ isUsable, weight }) => isUsable && weight > 0);
+          const near = fit.filter(({ zone }) => zone === 'here');
+          const far = fit.filter(({ zone }) => zone !== 'here');
+          fc.pre(fit.length > 0);
+          const all = sum(told.filter(({ zone }) => zone === 'here'));
+          const wanted =
+            far.length === 0 ? 1 : Math.min(1, ((over / 100) * sum(near)) / (all || 1));
+          const found = shares(layered(told, { overprovisioning: over }).picks);
+          expect(Math.abs((found.here ?? 0) - wanted)).toBeLessThan(1e-9);
+          for (const zone of ['there', 'else', '']) {
+            const own = sum(far.filter((each) => each.zone === zone)) / (sum(far) || 1);
+            expect(Math.abs((found[zone] ?? 0) - (1 - wanted) * own)).toBeLessThan(1e-9);
+          }
+        },
+      ),
+    );
+  });
+});

@@ -1,0 +1,270 @@
+/**
+ * Another cluster where ours was: whom a client follows, whom it leaves alone, and what it still believes then.
+ * Method: members in memory that say whose they are.
+ */
+import { describe, expect, test } from 'vitest';
+import type { WatchEvent } from '../../../src/client/index.js';
+import { services } from '../../../src/rpc/definitions.js';
+import { firstHistory, type History } from '../../../src/types/history.js';
+import { asClusterId } from '../../../src/types/ids.js';
+import { A, B, failure, setUp } from '../../support/client/connection-setup.js';
+import { TestLog } from '../../support/client/known-setup.js';
+
+const OURS = firstHistory(asClusterId('ours'));
+const OTHER = firstHistory(asClusterId('other'));
+const RECOVERED: History = { ...OURS, generation: 2, mark: 'm' };
+
+function start(endpoints: readonly string[], each: Readonly<Record<string, History>> = {}) {
+  const log = new TestLog();
+  const made = setUp({ endpoints, log });
+  made.cluster.history = OURS;
+  for (const [endpoint, history] of Object.entries(each))
+    made.cluster.member(endpoint).history = history;
+  // Only warnings about the identity of the cluster have the field `own`.
+  const warnings = () =>
+    log.warnings.filter(({ fields }) => 'own' in fields).map(({ message }) => message);
+  return { ...made, warnings };
+}
+
+type Started = ReturnType<typeof start>;
+
+/** Follows what is below /s. */
+function follow({ tree }: Started): string[] {
+  const seen: string[] = [];
+  tree.watch('/s', { scope: 'children' }).subscribe((event) => seen.push(shown(event)));
+  return seen;
+}
+
+function shown(event: WatchEvent): string {
+  if (event.type === 'snapshot') {
+    const nodes = event.nodes.map(({ path }) => path).join();
+    return `snapshot ${event.revision} ${event.history} [${nodes}]${event.marked ? ' marked' : ''}`;
+  }
+  return event.type === 'change' ? `change ${event.revision}` : event.type;
+}
+
+/** All its members die, and others start in their place, with a history of their own. */
+function replace({ cluster }: Started, history: History, endpoints: readonly string[]): void {
+  for (const endpoint of endpoints) cluster.member(endpoint).crash();
+  cluster.nodes.clear();
+  cluster.expireSessions();
+  cluster.revision = 2;
+  for (const endpoint of endpoints) {
+    cluster.member(endpoint).isDown = false;
+    cluster.member(endpoint).history = history;
+  }
+}
+
+describe('a client of one endpoint', () => {
+  test('follows another cluster there: marked snapshots, sessions anew, one warning', async () => {
+    const started = start([A]);
+    const { time, tree, connection, links, warnings } = started;
+    const seen = follow(started);
+    await tree.set('/s/old', 'x');
+    await time.advance(10);
+    replace(started, OTHER, [A]);
+    const set = tree.set('/s/new', 'y');
+    await time.advance(2_000);
+    expect((await set).revision).toBeLessThan(10);
+    await time.advance(10);
+    expect(seen.filter((each) => each.startsWith('snapshot'))).toEqual([
+      'snapshot 10 ours.1 []',
+      'snapshot 2 other.1 [] marked',
+    ]);
+    expect(links.cluster.revision).toBeLessThan(10);
+    expect(connection.seen.history).toBe('other.1');
+    expect(warnings()).toMatchInlineSnapshot(`
+      [
+        "another cluster answers now: reading and registering everything again",
+      ]
+    `);
+  });
+
+  test('does not send it a change that names a revision of the former', async () => {
+    const started = start([A]);
+    const { cluster, time, tree } = started;
+    await tree.set('/s/old', 'x');
+    cluster.member(A).crash();
+    const outdated = failure(
+      tree.transact((t) => t.check('/s', { modifyRevision: 3 }).delete('/s')),
+    );
+    replace(started, OTHER, [A]);
+    await time.advance(2_000);
+    expect(await outdated).toMatchObject({ code: 'WRONG_CLUSTER', outcome: 'not-applied' });
+  });
+
+  test('follows its cluster through a recovery, and not back', async () => {
+    const started = start([A]);
+    const { cluster, time, tree, links } = started;
+    await tree.set('/s/old', 'x');
+    replace(started, RECOVERED, [A]);
+    await time.advance(2_000);
+    await tree.set('/s/new', 'y');
+    expect(links.cluster.history).toBe('ours.2.m');
+    cluster.member(A).history = OURS;
+    for (const channel of [...cluster.member(A).channels]) channel.fail();
+    const late = failure(tree.get('/s', { timeoutMs: 3_000 }));
+    await time.advance(4_000);
+    expect((await late).code).toBe('UNAVAILABLE');
+  });
+});
+
+describe('a client of endpoints that belong to two clusters', () => {
+  test('fails from the start, naming which belongs to which', async () => {
+    const started = start([A, B], { [B]: OTHER });
+    const { tree, cluster } = started;
+    const watch = tree.watch('/s');
+    const ended = new Promise((resolve) => watch.subscribe(() => undefined, resolve));
+    const error = await failure(tree.set('/x', '1'));
+    expect(error).toMatchObject({ code: 'WRONG_CLUSTER', outcome: 'not-applied' });
+    expect(error.message).toMatch(/a:1\b.*\bours\b.*b:1\b.*\bother\b/);
+    expect(await ended).toMatchObject({ code: 'WRONG_CLUSTER' });
+    expect(cluster.applied).toEqual([]);
+  });
+
+  test('is told by one member that is in touch with all endpoints, and takes no other for in touch', async () => {
+    const { Members } = services.Cluster;
+    const askedBy = async (role: string) => {
+      const { tree, cluster } = start([A, B]);
+      const members = [
+        { address: A, role: 'leader' },
+        { address: B, role },
+      ];
+      cluster.member(A).answers.set(Members.path, () => ({ members }));
+      await tree.set('/x', '1');
+      return cluster.member(B).asked.includes(Members.path);
+    };
+    expect(await askedBy('follower')).toBe(false);
+    expect(await askedBy('unreachable')).toBe(true);
+  });
+
+  test('works as soon as they belong to one', async () => {
+    const started = start([A, B], { [B]: OTHER });
+    const { tree, cluster, time } = started;
+    await failure(tree.get('/x'));
+    cluster.member(B).history = OURS;
+    const set = tree.set('/x', '1');
+    await time.advance(3_000);
+    expect((await set).revision).toBeGreaterThan(0);
+  });
+
+  test.each([A, B])('does not take one of them for its own because %s is late', async (late) => {
+    const { tree, cluster, time } = start([A, B], { [B]: OTHER });
+    await failure(tree.get('/x'));
+    cluster.member(late).isHung = true;
+    const set = failure(tree.set('/x', '1'));
+    await time.advance(3_000);
+    expect(await set).toMatchObject({ code: 'WRONG_CLUSTER', outcome: 'not-applied' });
+    expect((await set).message).toMatch(/a:1\b.*\bours\b.*b:1\b.*\bother\b/);
+    expect(cluster.applied).toEqual([]);
+  });
+
+  test.each([
+    [A, 'hangs'],
+    [B, 'hangs'],
+    [A, 'is dead'],
+    [B, 'is dead'],
+  ])('uses the one that is left when %s %s for long', async (gone, how) => {
+    const { tree, cluster, time } = start([A, B], { [B]: OTHER });
+    await failure(tree.get('/x'));
+    if (how === 'hangs') cluster.member(gone).isHung = true;
+    else cluster.member(gone).crash();
+    // Calls that fail meanwhile do not put it off.
+    for (let i = 0; i < 5; i++) {
+      tree.get('/x').catch(() => undefined);
+      await time.advance(2_000);
+    }
+    const set = tree.set('/x', '1');
+    await time.advance(6_000);
+    expect((await set).revision).toBeGreaterThan(0);
+  });
+
+  test('adds no members to its endpoints before the first contact is over', async () => {
+    const { tree, links } = setUp({ endpoints: [A, B], learnMembers: true });
+    const known = () => links.describe().map(({ endpoint }) => endpoint);
+    links.learn([A, B, 'c:1']);
+    expect(known()).not.toContain('c:1');
+    await tree.set('/x', '1');
+    expect(known()).toContain('c:1');
+  });
+
+  test('stays with its own when one goes over to others, also while its own is away', async () => {
+    const started = start([A, B]);
+    const { tree, cluster, time, links, warnings } = started;
+    await tree.set('/s/a', 'x');
+    cluster.member(B).history = OTHER;
+    for (const channel of [...cluster.member(B).channels]) channel.fail();
+    await time.advance(15_000);
+    cluster.member(A).crash();
+    await time.advance(20_000);
+    expect(links.cluster.history).toBe('ours.1');
+    cluster.member(A).isDown = false;
+    const get = tree.get('/s/a');
+    await time.advance(5_000);
+    expect((await get)?.path).toBe('/s/a');
+    expect(cluster.serving?.endpoint).toBe(A);
+    expect(warnings()).toMatchInlineSnapshot(`
+      [
+        "an endpoint belongs to another cluster, or to an older state of this one: it is not used",
+      ]
+    `);
+  });
+
+  test('does not follow one that nobody knew to be others’ when its own is away for seconds', async () => {
+    const { tree, cluster, time, links } = start([A, B]);
+    await tree.set('/s/a', 'x');
+    cluster.member(B).history = OTHER;
+    cluster.member(A).crash();
+    const get = tree.get('/s/a');
+    await time.advance(4_000);
+    cluster.member(A).isDown = false;
+    await time.advance(900);
+    expect([(await get)?.path, links.cluster.history]).toEqual(['/s/a', 'ours.1']);
+  });
+
+  test('follows the one that is left when its own does not come back', async () => {
+    const { tree, cluster, time, links } = start([A, B]);
+    await tree.set('/s/a', 'x');
+    cluster.member(A).crash();
+    cluster.member(B).crash();
+    cluster.member(B).isDown = false;
+    cluster.member(B).history = OTHER;
+    const get = tree.get('/s/a', { timeoutMs: 20_000 });
+    await time.advance(15_000);
+    expect([(await get)?.path, links.cluster.history]).toEqual(['/s/a', 'other.1']);
+  });
+
+  test('follows when all have gone over, one after the other', async () => {
+    const started = start([A, B]);
+    const { tree, cluster, time, links, warnings } = started;
+    const seen = follow(started);
+    await tree.set('/s/a', 'x');
+    for (const endpoint of [B, A]) {
+      cluster.member(endpoint).crash();
+      await time.advance(3_000);
+      cluster.member(endpoint).isDown = false;
+      cluster.member(endpoint).history = OTHER;
+      await time.advance(60_000);
+    }
+    expect(links.cluster.history).toBe('other.1');
+    expect(seen.at(-1)).toMatch(/^snapshot \d+ other.1 .* marked$/);
+    expect(warnings()).toMatchInlineSnapshot(`
+      [
+        "an endpoint belongs to another cluster, or to an older state of this one: it is not used",
+        "another cluster answers now: reading and registering everything again",
+      ]
+    `);
+  });
+});
+
+test('a session of its own is lost with its cluster, as by any other loss', async () => {
+  const session = { timeoutMs: 10_000, graceMs: 0, isLazy: false };
+  const made = setUp({ endpoints: [A], session });
+  made.cluster.history = OURS;
+  await made.time.advance(10);
+  expect(made.connection.keeper.state.value).toBe('CONNECTED');
+  replace({ ...made, warnings: () => [] }, OTHER, [A]);
+  await made.time.advance(2_000);
+  expect(made.connection.keeper.state.value).toBe('LOST');
+  expect(made.connection.end?.code).toBe('SESSION_EXPIRED');
+});

@@ -1,0 +1,132 @@
+/**
+ * A client that asks for more than its cluster gets through. Answers come in order: a call that waited until it was nearly too late, and then
+ * went, made the next one late as well, and nobody got an answer any more for as long as more was asked.
+ */
+import { describe, expect, test } from 'vitest';
+import { Operation, tooLate } from '../../../src/client/core/operation.js';
+import { Outbox } from '../../../src/client/core/outbox.js';
+
+const SECONDS = 5;
+const TIMEOUT_MS = 1_000;
+
+interface Load {
+  readonly isWrite: boolean;
+  readonly askedInMs: number;
+  readonly answeredInMs: number;
+  readonly pausedMs?: number;
+}
+
+/** Calls that were answered in time, of those asked in the second half, beside what the member got through. */
+function shareInTime({ isWrite, askedInMs, answeredInMs, pausedMs = 0 }: Load): number {
+  const outbox = new Outbox();
+  const atMember: number[] = [];
+  let answered = 0;
+  let room = 0;
+  const late = (operation: Operation) => tooLate(operation, undefined);
+  for (let nowMs = 0; nowMs < SECONDS * 1_000; nowMs++) {
+    for (let i = 0; i < askedInMs; i++) {
+      const message = { id: 0, seq: 0, timeoutMs: 0 };
+      const read = () => void (nowMs >= SECONDS * 500 && answered++);
+      const operation = new Operation<unknown>({ message, isWrite, bytes: 10, read }, TIMEOUT_MS);
+      operation.promise().catch(() => undefined);
+      if (!outbox.isFull) outbox.add(operation, nowMs);
+    }
+    outbox.expire(nowMs, late);
+    room = nowMs < pausedMs ? 0 : Math.min(room + answeredInMs, answeredInMs + 1);
+    for (; room >= 1 && atMember.length > 0; room--) {
+      const operation = outbox.answered(atMember.shift()!, nowMs);
+      if (operation !== undefined) outbox.settle(operation, {} as never);
+    }
+    outbox.giveUpLate(nowMs, late);
+    while (outbox.hasNext(true))
+      for (const { id } of outbox.takeFrame({ nowMs, canWrite: true })) atMember.push(id);
+  }
+  return answered / (SECONDS * 500 * answeredInMs);
+}
+
+describe.each([true, false])('writes: %s', (isWrite) => {
+  test.each([
+    ['a little more than it gets through', { askedInMs: 3, answeredInMs: 2 }],
+    ['ten times as much', { askedInMs: 10, answeredInMs: 1 }],
+    ['more of what takes long', { askedInMs: 2, answeredInMs: 0.2 }],
+    ['as much, after a standstill', { askedInMs: 2, answeredInMs: 2.2, pausedMs: 1_500 }],
+  ])('a client that asks for %s gets answers all the same', (_name, load) => {
+    expect(shareInTime({ isWrite, ...load })).toBeGreaterThan(0.5);
+  });
+});
+
+test('calls that were made at once are all answered, however long each takes of what they have', async () => {
+  const outbox = new Outbox();
+  const calls = Array.from({ length: 2_500 }, () => {
+    const message = { id: 0, seq: 0, timeoutMs: 0 };
+    const plan = { message, isWrite: true, bytes: 10, read: () => 'answered' };
+    const operation = new Operation<unknown>(plan, TIMEOUT_MS);
+    outbox.add(operation, 0);
+    return operation.promise();
+  });
+  const late = (operation: Operation) => tooLate(operation, undefined);
+  for (let nowMs = 0; !outbox.isEmpty; nowMs += 300) {
+    outbox.expire(nowMs, late);
+    outbox.giveUpLate(nowMs, late);
+    const sent: number[] = [];
+    while (outbox.hasNext(true))
+      for (const { id } of outbox.takeFrame({ nowMs, canWrite: true })) sent.push(id);
+    for (const id of sent) outbox.settle(outbox.answered(id, nowMs + 300)!, {} as never);
+  }
+  expect(await Promise.all(calls)).toHaveLength(2_500);
+});
+
+/** How many calls fail, by their timeouts, of a member that takes any number of them at once. Answers come in order. */
+function failuresOf(
+  timeoutsAt: (nowMs: number) => readonly number[],
+  answeredAtMs: (sentAtMs: number) => number,
+): number {
+  const outbox = new Outbox();
+  const atMember: { readonly id: number; readonly dueMs: number }[] = [];
+  let failures = 0;
+  const late = (operation: Operation) => {
+    failures++;
+    return tooLate(operation, undefined);
+  };
+  for (let nowMs = 0; nowMs < SECONDS * 1_000; nowMs++) {
+    for (const timeoutMs of timeoutsAt(nowMs)) {
+      const message = { id: 0, seq: 0, timeoutMs: 0 };
+      const plan = { message, isWrite: true, bytes: 10, read: () => undefined };
+      const operation = new Operation<unknown>(plan, timeoutMs);
+      operation.promise().catch(() => undefined);
+      outbox.add(operation, nowMs);
+    }
+    while (atMember.length > 0 && atMember[0]!.dueMs <= nowMs)
+      outbox.settle(outbox.answered(atMember.shift()!.id, nowMs)!, {} as never);
+    outbox.expire(nowMs, late);
+    outbox.giveUpLate(nowMs, late);
+    while (outbox.hasNext(true))
+      for (const { id } of outbox.takeFrame({ nowMs, canWrite: true }))
+        atMember.push({ id, dueMs: answeredAtMs(nowMs) });
+  }
+  return failures;
+}
+
+describe('no call fails that would be answered in time', () => {
+  const untilMs = SECONDS * 1_000 - TIMEOUT_MS;
+
+  test('because its member is far away', () => {
+    const often = (nowMs: number) => (nowMs < untilMs ? [TIMEOUT_MS, TIMEOUT_MS] : []);
+    expect(failuresOf(often, (sentAtMs) => sentAtMs + 300)).toBe(0);
+  });
+
+  test('because others waited while a leader was replaced', () => {
+    const often = (nowMs: number) => (nowMs < untilMs ? Array(6).fill(TIMEOUT_MS) : []);
+    const isOut = (nowMs: number) => nowMs >= 1_000 && nowMs < 1_850;
+    expect(failuresOf(often, (sentAtMs) => (isOut(sentAtMs) ? 1_850 : sentAtMs + 2))).toBe(0);
+  });
+
+  test('because another one took long before nobody asked for anything', () => {
+    const timeouts = new Map([
+      [0, [5_000]],
+      [3_000, [500, 5_000]],
+    ]);
+    const answeredAtMs = (sentAtMs: number) => Math.max(900, sentAtMs + 2);
+    expect(failuresOf((nowMs) => timeouts.get(nowMs) ?? [], answeredAtMs)).toBe(0);
+  });
+});

@@ -1,0 +1,103 @@
+/** Calls that fail by their caller's own doing or want: they say nothing of the instance. */
+import { describe, expect, test } from 'vitest';
+import { Balancing } from '../../../src/client/discovery/balancing.js';
+import { runPicked } from '../../../src/client/discovery/run.js';
+import { balancingTerms } from '../../../src/client/discovery/terms.js';
+import type { AcquireOptions } from '../../../src/client/index.js';
+import { SILENT } from '../../../src/roll/view.js';
+import { instances, LEAST } from './health/fixtures.js';
+import { settle, TestTime } from '../../support/client/test-time.js';
+
+function setUp(count = 5) {
+  const time = new TestTime();
+  const terms = balancingTerms({ balancer: 'round-robin' }, SILENT, '');
+  const ears = { tell: () => undefined, counted: () => undefined, failed: () => undefined };
+  const host = { service: 's', time, random: LEAST, caller: () => 0, ...ears };
+  const balancing = new Balancing(host, terms);
+  balancing.setInstances(instances(count));
+  const results: string[] = [];
+  balancing.calls.watch(({ id, result }) => void results.push(`${id} ${result}`));
+  const acquire = (options: AcquireOptions) => {
+    const picked = balancing.acquire(options);
+    if (picked === undefined) throw new Error('nobody');
+    return picked;
+  };
+  return { host: { time, acquire, attemptsMax: 3 }, time, results };
+}
+
+function emfile(): Error {
+  const cause = Object.assign(new Error('connect EMFILE 127.0.0.1:80'), { code: 'EMFILE' });
+  return new TypeError('fetch failed', { cause });
+}
+
+describe('a call for which its caller has no descriptor', () => {
+  test('is tried elsewhere, 50 ms later at the earliest, and blames nobody', async () => {
+    const { host, time, results } = setUp();
+    const beganMs: number[] = [];
+    const startMs = time.nowMs();
+    const call = runPicked(host, async ({ id }, { attempt }) => {
+      beganMs.push(time.nowMs() - startMs);
+      if (attempt < 3) throw emfile();
+      return id;
+    });
+    await time.advance(49);
+    expect(beganMs).toEqual([0]);
+    await time.advance(500);
+    expect(await call).toBe('i2');
+    expect(beganMs).toEqual([0, 50, 150]);
+    expect(results).toEqual(['i0 cancelled', 'i1 cancelled', 'i2 ok']);
+  });
+
+  test('fails with what helps, when it does not go elsewhere either', async () => {
+    const { host, time } = setUp();
+    const call = runPicked(host, () => Promise.reject(emfile()));
+    const failed = expect(call).rejects.toThrow(/^fetch failed: .*ulimit -n/);
+    await time.advance(500);
+    await failed;
+  });
+
+  test('ends with its time or with its caller, who is told of his own reason', async () => {
+    const { host, time, results } = setUp();
+    const late = runPicked(host, () => Promise.reject(emfile()), { timeoutMs: 30 });
+    const isLate = expect(late).rejects.toThrow('ulimit -n');
+    await time.advance(100);
+    await isLate;
+    const controller = new AbortController();
+    const { signal } = controller;
+    const left = runPicked(host, () => Promise.reject(emfile()), { signal });
+    const isLeft = expect(left).rejects.toMatchObject({ code: 'ABORTED' });
+    await settle();
+    controller.abort();
+    await isLeft;
+    await time.advance(500);
+    expect(results).toEqual(['i0 cancelled', 'i1 cancelled']);
+  });
+
+  test('is not repeated when it was for somebody else, unless it may be done twice', async () => {
+    const { host, time, results } = setUp();
+    const ask = () => Promise.reject(Object.assign(emfile(), { port: 5432 }));
+    await expect(runPicked(host, ask)).rejects.toThrow('ulimit -n');
+    expect(results).toHaveLength(1);
+    const twice = expect(runPicked(host, ask, { idempotent: true })).rejects.toThrow();
+    await time.advance(500);
+    await twice;
+    expect(results).toHaveLength(4);
+  });
+});
+
+test('a call that is aborted in a way of its own counts against nobody, and is not repeated', async () => {
+  const { host, results } = setUp();
+  const ask = () => Promise.reject(new DOMException('This operation was aborted', 'AbortError'));
+  const call = runPicked(host, ask, { idempotent: true });
+  await expect(call).rejects.toThrow('aborted');
+  expect(results).toEqual(['i0 cancelled']);
+});
+
+test('a 404 that a client throws is an answer, and is not asked for again', async () => {
+  const { host, results } = setUp();
+  const ask = () => Promise.reject(Object.assign(new Error('no'), { response: { status: 404 } }));
+  for (let i = 0; i < 5; i++) {
+    await expect(runPicked(host, ask, { idempotent: true })).rejects.toThrow('no');
+  }
+  expect(results).toEqual(['i0 ok', 'i1 ok', 'i2 ok', 'i3 ok', 'i4 ok']);
+});

@@ -1,0 +1,237 @@
+/** A registration as desired state: what stands on the roll after losses, late answers and changes of mind. */
+import { describe, expect, test } from 'vitest';
+import { Connection } from '../../../src/client/core/connection.js';
+import { NO_LOG } from '../../../src/client/core/log.js';
+import { systemEntropy } from '../../../src/client/core/random.js';
+import { ServiceRegistration } from '../../../src/client/discovery/registration.js';
+import { SessionPool } from '../../../src/client/discovery/registrations.js';
+import { firstHistory } from '../../../src/types/history.js';
+import { asClusterId } from '../../../src/types/ids.js';
+import type { InstanceSpec } from '../../../src/types/instance.js';
+import { spec } from '../../support/instance.js';
+import { A, failure, setUp } from '../../support/client/connection-setup.js';
+import { firstChoice } from '../../support/client/test-time.js';
+
+const SPEC = spec({ service: 's', id: 'i', port: 80 });
+const PATH = '/services/s/i';
+const [UP, DRAINING] = [2, 3];
+
+function setUpPool() {
+  const parts = setUp({ endpoints: [A] });
+  parts.cluster.history = firstHistory(asClusterId('ours'));
+  const { links, time } = parts;
+  const pool = new SessionPool(
+    (session) =>
+      new Connection({
+        ...{
+          links,
+          time,
+          random: firstChoice,
+          entropy: systemEntropy,
+          seen: { revision: 0 },
+          session,
+        },
+        ...{ timeoutMs: 5_000, failFast: false, label: 'test', log: NO_LOG },
+      }),
+  );
+  const register = (fields: Partial<InstanceSpec> = {}) => {
+    const host = {
+      ...{ time, random: firstChoice, log: NO_LOG },
+      take: () => pool.take(10_000, 0),
+      leave: (connection: Connection) => pool.leave(connection),
+      ended: () => undefined,
+      isCutOff: () => links.state.value !== 'READY',
+    };
+    return new ServiceRegistration(
+      host,
+      { ...SPEC, ...fields },
+      { takeover: false, static: false },
+    );
+  };
+  return { ...parts, pool, register };
+}
+
+/** Somebody else keeps the session open. */
+async function setUpShared() {
+  const parts = setUpPool();
+  const other = parts.register({ id: 'other' });
+  await Promise.all([other.start({}), parts.time.advance(10)]);
+  return { ...parts, other };
+}
+
+async function setUpRegistered() {
+  const parts = await setUpShared();
+  const registration = parts.register();
+  await Promise.all([registration.start({}), parts.time.advance(10)]);
+  return { ...parts, registration };
+}
+
+describe('a registration that was given up', () => {
+  test('does not stand when its answer came after its deadline', async () => {
+    const { cluster, time, register, other } = await setUpShared();
+    cluster.member(A).isHung = true;
+    const late = failure(register().start({ timeoutMs: 100 }));
+    await time.advance(150);
+    expect((await late).code).toBe('TIMEOUT');
+    cluster.member(A).isHung = false;
+    await time.advance(3_000);
+    expect([...cluster.roll.keys()]).toEqual(['/services/s/other']);
+    expect(other.state).toBe('REGISTERED');
+  });
+
+  test('does not stand either when its member came back much later', async () => {
+    const { cluster, time, register, other } = await setUpShared();
+    const member = cluster.member(A);
+    member.isHung = true;
+    const late = failure(register().start({ timeoutMs: 100 }));
+    await time.advance(150);
+    expect((await late).outcome).toBe('unknown');
+    await time.advance(5_000);
+    member.isHung = false;
+    await time.advance(5_000);
+    expect([...cluster.roll.keys()]).toEqual(['/services/s/other']);
+    expect(other.state).toBe('REGISTERED');
+  });
+
+  test('does not stand when it was closed before it was answered', async () => {
+    const { cluster, time, register } = await setUpShared();
+    cluster.member(A).isHung = true;
+    const registration = register();
+    const started = failure(registration.start({}));
+    await time.advance(10);
+    await registration.close();
+    expect((await started).code).toBe('CLOSED');
+    cluster.member(A).isHung = false;
+    await time.advance(3_000);
+    expect([...cluster.roll.keys()]).toEqual(['/services/s/other']);
+  });
+
+  test('leaves alone what others have registered since', async () => {
+    const { cluster, time, register } = await setUpShared();
+    cluster.member(A).isHung = true;
+    const late = failure(register().start({ timeoutMs: 100 }));
+    await time.advance(150);
+    await late;
+    cluster.roll.set(PATH, { owner: 1, incarnation: 1, state: UP });
+    const member = cluster.member(A);
+    member.isDown = true;
+    member.isHung = false;
+    member.crash();
+    cluster.expireSessions();
+    cluster.roll.set(PATH, { owner: 1, incarnation: 1, state: UP });
+    member.isDown = false;
+    await time.advance(3_000);
+    expect(cluster.roll.get(PATH)?.owner).toBe(1);
+  });
+});
+
+test('who tries again and again until there is a leader asks for one session', async () => {
+  const { cluster, time, register } = setUpPool();
+  cluster.member(A).isHung = true;
+  for (let attempt = 0; attempt < 4; attempt++) {
+    const late = failure(register().start({ timeoutMs: 100 }));
+    await time.advance(1_200);
+    expect((await late).code).toBe('TIMEOUT');
+  }
+  cluster.member(A).isHung = false;
+  const registration = register();
+  await Promise.all([registration.start({}), time.advance(5_000)]);
+  expect(registration.state).toBe('REGISTERED');
+  const opened = cluster
+    .member(A)
+    .frames.flatMap(({ operations = [] }) =>
+      operations.flatMap(({ open }) => (open === undefined ? [] : [Buffer.from(open.secret)])),
+    );
+  expect(opened.length).toBeGreaterThan(1);
+  expect(new Set(opened.map((secret) => secret.toString('hex'))).size).toBe(1);
+});
+
+/** Its session is over, and nobody can open another one. */
+function loseSession({ cluster }: ReturnType<typeof setUpPool>): () => void {
+  cluster.expireSessions();
+  const member = cluster.member(A);
+  for (const stream of member.streams) stream.deliver([{ ended: { cause: 'expired' } }]);
+  member.isHung = true;
+  return () => {
+    member.isHung = false;
+  };
+}
+
+describe('a change of a registration', () => {
+  test('while it is registered again waits for it, and is not taken for another claim', async () => {
+    const { cluster, time, registration } = await setUpRegistered();
+    cluster.expireSessions();
+    for (const stream of cluster.member(A).streams)
+      stream.deliver([{ ended: { cause: 'expired' } }]);
+    expect(registration.state).toBe('REGISTERING');
+    const set = registration.setState('DRAINING');
+    await time.advance(3_000);
+    expect((await set).state).toBe('DRAINING');
+    expect(registration.state).toBe('REGISTERED');
+    expect(cluster.roll.get(PATH)!.state).toBe(DRAINING);
+  });
+
+  test('that was refused does not come back with the next registration', async () => {
+    const { cluster, time, registration } = await setUpRegistered();
+    const tags = { huge: 'x'.repeat(2 * 1024 * 1024) };
+    expect((await failure(registration.set({ tags }))).code).toBe('TOO_LARGE');
+    cluster.expireSessions();
+    for (const stream of cluster.member(A).streams)
+      stream.deliver([{ ended: { cause: 'expired' } }]);
+    await time.advance(3_000);
+    expect(registration.state).toBe('REGISTERED');
+    expect(registration.instance.tags).toEqual({});
+  });
+
+  test('that came too late says that it may yet be applied, and is', async () => {
+    const parts = await setUpRegistered();
+    const heal = loseSession(parts);
+    const late = failure(parts.registration.set({ weight: 7 }, { timeoutMs: 100 }));
+    await parts.time.advance(150);
+    expect(await late).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
+    heal();
+    await parts.time.advance(10_000);
+    expect(parts.registration.state).toBe('REGISTERED');
+    expect(parts.registration.instance.weight).toBe(7);
+  });
+
+  test('that another cluster comes between is told there, with the registration', async () => {
+    const { cluster, time, registration } = await setUpRegistered();
+    const member = cluster.member(A);
+    member.crash();
+    const set = registration.setState('DRAINING', { timeoutMs: 30_000 });
+    cluster.expireSessions();
+    cluster.history = firstHistory(asClusterId('other'));
+    member.isDown = false;
+    await time.advance(10_000);
+    expect((await set).state).toBe('DRAINING');
+    expect(registration.state).toBe('REGISTERED');
+    expect(cluster.roll.get(PATH)!.state).toBe(DRAINING);
+  });
+
+  test('waits for the next session while its caller has time', async () => {
+    const parts = await setUpRegistered();
+    const heal = loseSession(parts);
+    const set = parts.registration.set({ weight: 7 }, { timeoutMs: 30_000 });
+    await parts.time.advance(2_000);
+    heal();
+    await parts.time.advance(10_000);
+    expect((await set).weight).toBe(7);
+  });
+
+  test.each([{ tags: { a: '👋'.slice(1) } }, { address: '[::1]' }, { protocol: '' }])(
+    'that makes no sense is refused at once, and the registration goes on: %j',
+    async (patch) => {
+      const parts = await setUpRegistered();
+      const heal = loseSession(parts);
+      expect(await failure(parts.registration.set(patch))).toMatchObject({
+        code: 'INVALID_ARGUMENT',
+        outcome: 'not-applied',
+      });
+      heal();
+      await parts.time.advance(10_000);
+      expect(parts.registration.state).toBe('REGISTERED');
+      expect(parts.registration.instance).toMatchObject({ tags: {}, address: SPEC.address });
+    },
+  );
+});

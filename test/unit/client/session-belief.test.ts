@@ -1,0 +1,126 @@
+/** What a client may believe of its session, by its own clock (S13). */
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { SessionBelief, type SessionTerms } from '../../../src/client/core/session.js';
+
+const TERMS = { timeoutMs: 10_000, graceMs: 0, losesByClock: true };
+
+/** Asked for at 0, and there at once. */
+function opened(terms: SessionTerms): SessionBelief {
+  const belief = new SessionBelief(terms, 0);
+  belief.attached(0, 0);
+  return belief;
+}
+
+describe('a session without grace', () => {
+  test('is touched three times within its timeout', () => {
+    const belief = opened(TERMS);
+    expect(belief.touchDueMs).toBeCloseTo(10_000 / 3);
+    belief.sendTouch(4_000);
+    expect(belief.touchDueMs).toBeCloseTo(4_000 + 10_000 / 3);
+  });
+
+  test('stays connected as long as touches are acknowledged', () => {
+    const belief = opened(TERMS);
+    for (let nowMs = 3_000; nowMs < 60_000; nowMs += 3_000) {
+      belief.touched(belief.sendTouch(nowMs), nowMs);
+      expect(belief.tick(nowMs + 2_000)).toBe('CONNECTED');
+    }
+  });
+
+  test('is lost 5 % before its timeout, counted from when the last acknowledged touch was sent', () => {
+    const belief = opened(TERMS);
+    const touch = belief.sendTouch(3_000);
+    belief.touched(touch, 3_000);
+    belief.sendTouch(6_000);
+    expect(belief.tick(12_499)).toBe('CONNECTED');
+    expect(belief.tick(12_500)).toBe('LOST');
+  });
+
+  test('stays lost, whatever is acknowledged later', () => {
+    const belief = opened(TERMS);
+    const touch = belief.sendTouch(9_000);
+    belief.tick(9_500);
+    belief.touched(touch, 9_500);
+    belief.attached(9_600, 9_600);
+    expect(belief.state).toBe('LOST');
+  });
+
+  test('an answer to a later touch also vouches for the earlier ones', () => {
+    const belief = opened(TERMS);
+    const first = belief.sendTouch(1_000);
+    const second = belief.sendTouch(2_000);
+    belief.touched(second, 2_000);
+    belief.touched(first, 2_000);
+    expect(belief.vouchedAtMs).toBe(2_000);
+  });
+
+  test('answers to touches of a former attachment do not count', () => {
+    const belief = opened(TERMS);
+    const touch = belief.sendTouch(5_000);
+    belief.attached(4_000, 5_000);
+    belief.touched(touch, 5_000);
+    expect(belief.vouchedAtMs).toBe(4_000);
+  });
+});
+
+describe('a session with grace', () => {
+  const terms = { ...TERMS, graceMs: 2_000 };
+
+  test('is touched three times within its grace', () => {
+    expect(opened(terms).touchIntervalMs).toBeCloseTo(2_000 / 3);
+  });
+
+  test('is suspended past its grace and lost only past its timeout', () => {
+    const belief = opened(terms);
+    expect(belief.tick(1_899)).toBe('CONNECTED');
+    expect(belief.nextDueMs(1_899)).toBe(1_900);
+    expect(belief.tick(1_900)).toBe('SUSPENDED');
+    expect(belief.nextDueMs(1_900)).toBe(9_500);
+    expect(belief.tick(9_499)).toBe('SUSPENDED');
+    expect(belief.tick(9_500)).toBe('LOST');
+  });
+
+  test('is connected again by an acknowledged touch or an attach', () => {
+    const belief = opened(terms);
+    belief.tick(3_000);
+    belief.touched(belief.sendTouch(3_000), 3_000);
+    expect(belief.state).toBe('CONNECTED');
+    belief.tick(6_000);
+    belief.attached(6_000, 6_000);
+    expect(belief.state).toBe('CONNECTED');
+  });
+});
+
+test('an answer that comes later than its sign of life is good for gives no trust', () => {
+  const touched = opened({ ...TERMS, graceMs: 2_000 });
+  const touch = touched.sendTouch(600);
+  touched.tick(1_900);
+  touched.touched(touch, 2_500);
+  expect(touched.state).toBe('SUSPENDED');
+  touched.touched(touched.sendTouch(2_500), 2_600);
+  expect(touched.state).toBe('CONNECTED');
+  const greeted = new SessionBelief(TERMS, 0);
+  greeted.attached(0, 12_000);
+  expect(greeted.state).toBe('SUSPENDED');
+  expect(greeted.tick(12_000)).toBe('LOST');
+});
+
+test('a session that owns nothing waits for the word of the cluster', () => {
+  const belief = opened({ ...TERMS, losesByClock: false });
+  expect(belief.tick(1_000_000)).toBe('SUSPENDED');
+  expect(belief.nextDueMs(1_000_000)).toBe(Number.POSITIVE_INFINITY);
+  belief.lost();
+  expect(belief.state).toBe('LOST');
+});
+
+test('whoever wakes when a change is due finds it come, however the clock rounds', () => {
+  const uneven = fc.double({ min: 1, max: 1e7, noNaN: true });
+  const check = fc.property(uneven, uneven, uneven, (sentAtMs, timeoutMs, graceMs) => {
+    const belief = new SessionBelief({ timeoutMs, graceMs, losesByClock: true }, sentAtMs);
+    belief.attached(sentAtMs, sentAtMs);
+    expect(belief.tick(belief.nextDueMs(sentAtMs))).not.toBe('CONNECTED');
+    expect(belief.tick(belief.nextDueMs(sentAtMs + timeoutMs))).toBe('LOST');
+  });
+  fc.assert(check);
+});

@@ -1,0 +1,109 @@
+/** The watches of one connection: what is said of all of them at once, and of which it is meant. */
+import { expect, test } from 'vitest';
+import { PROBE } from '../../../src/client/core/operation.js';
+import { LastHeard } from '../../../src/client/core/stream-link.js';
+import { TreeWatch } from '../../../src/client/core/watch.js';
+import { WatchSet } from '../../../src/client/core/watch-set.js';
+import type { WatchEvent } from '../../../src/client/index.js';
+import type * as wire from '../../../src/gen/index.js';
+import { firstChoice, TestTime } from '../../support/client/test-time.js';
+import { TwinCluster } from '../../support/client/twin.js';
+
+function setUp() {
+  const heard = new LastHeard(0);
+  const watches = new WatchSet({
+    ...{ time: new TestTime(), random: firstChoice, heard, seen: { revision: 0, history: '' } },
+    changed: () => undefined,
+  });
+  let ids = 0;
+  const takeId = (): number => ++ids;
+  const send = () => {
+    const started = watches.takeMessages(takeId);
+    return [...started, ...watches.followed([], takeId)];
+  };
+  return { watches, send };
+}
+
+function eventsAt(revision: number): wire.WatchResponse {
+  const cluster = new TwinCluster([]);
+  cluster.revision = revision - 1;
+  cluster.change('/n', 'x');
+  const event = { type: 2, node: cluster.nodeMessage('/n'), cause: 'client' };
+  return { events: { revision, events: [event] } } as unknown as wire.WatchResponse;
+}
+
+test('a bookmark that was on its way before the member knew of a watch costs it no event', () => {
+  const { watches, send } = setUp();
+  const watch = new TreeWatch(watches, '/n', { from: 5 });
+  const told: WatchEvent[] = [];
+  watch.deliverTo({ event: (event) => void told.push(event), ended: () => undefined });
+  const messages = send();
+  const started = messages.find((message) => message.watch !== undefined)!;
+  watches.confirm(9);
+  expect([watch.revision, watch.isLive]).toEqual([5, false]);
+  watches.receive(started.id, eventsAt(7));
+  expect(told).toMatchObject([{ type: 'change', revision: 7 }]);
+  watches.confirm(9);
+  expect([watch.revision, watch.isLive]).toEqual([9, true]);
+});
+
+test('a watch that has nothing to tell is live once the read sent behind it is answered', () => {
+  const { watches, send } = setUp();
+  const watch = new TreeWatch(watches, '/n', { from: 5 });
+  const messages = send();
+  expect(messages.map(({ watch: started }) => started?.path)).toEqual(['/n', undefined]);
+  expect(messages[1]).toMatchObject(PROBE);
+  watches.answered(messages[0]!.id, false);
+  watches.confirm(9);
+  expect(watch.isLive).toBe(false);
+  watches.answered(messages[1]!.id, false);
+  watches.confirm(9);
+  expect([watch.revision, watch.isLive]).toEqual([9, true]);
+});
+
+test('the end of another watch is answered before the member has come to a watch, and costs that one no event', () => {
+  const { watches, send } = setUp();
+  const other = new TreeWatch(watches, '/other', { from: 5 });
+  send();
+  const watch = new TreeWatch(watches, '/n', { from: 5 });
+  send();
+  void other.close();
+  const end = send().find((message) => message.unwatch !== undefined)!;
+  watches.answered(end.id, false);
+  watches.confirm(9);
+  expect([watch.revision, watch.isLive]).toEqual([5, false]);
+});
+
+test('a read that is refused may be so before the member has come to a watch: another one is sent', () => {
+  const { watches, send } = setUp();
+  const watch = new TreeWatch(watches, '/n', { from: 5 });
+  const [, probe] = send();
+  watches.answered(probe!.id, true);
+  watches.confirm(9);
+  expect([watch.revision, watch.isLive]).toEqual([5, false]);
+  const [second] = send();
+  expect(second).toMatchObject(PROBE);
+  watches.answered(second!.id, false);
+  watches.confirm(9);
+  expect([watch.revision, watch.isLive]).toEqual([9, true]);
+});
+
+test('the refusal of a call that was sent behind a watch costs that one no event', () => {
+  const { watches } = setUp();
+  const watch = new TreeWatch(watches, '/n', { from: 5 });
+  let ids = 0;
+  const takeId = (): number => ++ids;
+  watches.takeMessages(takeId);
+  const call = { id: takeId(), seq: 0, timeoutMs: 0, get: { path: 'no path' } };
+  expect(watches.followed([call], takeId)).toEqual([call]);
+  watches.answered(call.id, true);
+  watches.confirm(9);
+  expect([watch.revision, watch.isLive]).toEqual([5, false]);
+  expect(watches.followed([], takeId)).toMatchObject([PROBE]);
+});
+
+test('a snapshot says of itself that the member knows of the watch: no read is sent behind it', () => {
+  const { watches, send } = setUp();
+  new TreeWatch(watches, '/n', {});
+  expect(send().map(({ get }) => get)).toEqual([undefined]);
+});

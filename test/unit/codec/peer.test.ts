@@ -1,0 +1,141 @@
+/**
+ * Round trips of everything that members say, and what hostile bytes do: nothing, at no cost that the input does
+ * not justify.
+ */
+
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import {
+  decodeHello,
+  decodePeerMessages,
+  encodeHello,
+  estimateBytes,
+} from '../../../src/codec/peer.js';
+import { firstHistory } from '../../../src/types/history.js';
+import { asClusterId, asIndex, asMemberId, asTerm } from '../../../src/types/ids.js';
+import type { PeerHello } from '../../../src/types/peer.js';
+import { anyForward, anyPeerMessage, encodePeerMessages } from '../../support/codec/peer-arbitraries.js';
+
+describe('peer messages', () => {
+  it('come back as they went, many in one payload', () => {
+    fc.assert(
+      fc.property(fc.array(anyPeerMessage(), { maxLength: 8 }), (messages) => {
+        expect(decodePeerMessages(encodePeerMessages(messages))).toEqual(messages);
+      }),
+    );
+  });
+
+  it('may be joined as bytes', () => {
+    fc.assert(
+      fc.property(anyPeerMessage(), anyPeerMessage(), (one, two) => {
+        const joined = Buffer.concat([encodePeerMessages([one]), encodePeerMessages([two])]);
+        expect(decodePeerMessages(new Uint8Array(joined))).toEqual([one, two]);
+      }),
+    );
+  });
+
+  it('are refused when cut short', () => {
+    fc.assert(
+      fc.property(anyPeerMessage(), fc.nat(), (message, at) => {
+        const bytes = encodePeerMessages([message]);
+        const cut = bytes.subarray(0, 1 + (at % (bytes.length - 1)));
+        expect(decodePeerMessages(cut)).toBeUndefined();
+      }),
+    );
+  });
+
+  it('never throw on bytes of any kind', () => {
+    fc.assert(
+      fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
+        decodePeerMessages(bytes);
+        decodeHello(bytes);
+      }),
+      { numRuns: 2_000 },
+    );
+    fc.assert(
+      fc.property(anyPeerMessage(), fc.nat(), fc.nat(255), (message, at, byte) => {
+        const bytes = encodePeerMessages([message]).slice();
+        bytes[at % bytes.length] = byte;
+        decodePeerMessages(bytes);
+      }),
+      { numRuns: 500 },
+    );
+  });
+
+  it.each([
+    ['a type that does not exist', [6]],
+    ['a forward that claims more entries than it has bytes', [1, 1, 1, 200, 1]],
+    ['an entry longer than the payload', [1, 1, 1, 1, 50, 0]],
+    ['a report that claims a million attachments', [3, 1, 0xc0, 0x84, 0x3d]],
+    ['a reply that is neither accepting nor not', [2, 1, 1, 2]],
+    ['a request number past the safe integers', [1, 1, ...Array(7).fill(0xff), 0x0f, 1, 0]],
+  ])('refuses %s', (_reason, bytes) => {
+    expect(decodePeerMessages(Uint8Array.from(bytes))).toBeUndefined();
+  });
+
+  it('takes the entry bytes of a forward as a view, not a copy', () => {
+    const bytes = encodePeerMessages([
+      {
+        type: 'forward',
+        boot: 1,
+        first: 1,
+        batch: { count: 1, offsets: Uint32Array.of(0, 3), bytes: Uint8Array.of(1, 2, 3) },
+      },
+    ]);
+    const [message] = decodePeerMessages(bytes)!;
+    expect(message?.type === 'forward' && message.batch.bytes.buffer === bytes.buffer).toBe(true);
+  });
+
+  it('reserves enough for the large ones', () => {
+    fc.assert(
+      fc.property(anyForward(), (message) => {
+        expect(estimateBytes(message)).toBeGreaterThanOrEqual(
+          encodePeerMessages([message]).length - 8,
+        );
+      }),
+    );
+  });
+});
+
+describe('hello', () => {
+  const hello: PeerHello = {
+    history: { lineage: asClusterId('c'.repeat(32)), generation: 2, mark: 'ab' },
+    memberId: asMemberId('a'.repeat(16)),
+    name: 'alpha',
+    protocolVersion: 1,
+    proof: 'd'.repeat(64),
+  };
+
+  it('comes back as it went, with and without a cluster', () => {
+    expect(decodeHello(encodeHello(hello))).toEqual(hello);
+    const unfounded = { ...hello, history: undefined };
+    expect(decodeHello(encodeHello(unfounded))).toEqual(unfounded);
+    const answer = { ...hello, remembered: { term: asTerm(300), index: asIndex(0) } };
+    expect(decodeHello(encodeHello(answer))).toEqual(answer);
+    const named = { ...hello, cluster: 'staging' };
+    expect(decodeHello(encodeHello(named))).toEqual(named);
+    const farewell = { ...answer, remembered: { ...answer.remembered, isRemoved: true } };
+    expect(decodeHello(encodeHello(farewell))).toEqual(farewell);
+  });
+
+  it('skips what a later version appends', () => {
+    const named = { ...hello, cluster: 'staging' };
+    const longer = Uint8Array.from([...encodeHello(named), 1, 2, 3]);
+    expect(decodeHello(longer)).toEqual(named);
+  });
+
+  it('of a member that remembers nothing of others is as good', () => {
+    expect(decodeHello(encodeHello(hello).subarray(0, -3))).toEqual(hello);
+  });
+
+  it('of a member that knows of no generations is of the first', () => {
+    const older = encodeHello({ ...hello, proof: '' }).subarray(0, -8);
+    const { lineage } = hello.history!;
+    const first = { ...hello, history: firstHistory(lineage), proof: '' };
+    expect(decodeHello(older)).toEqual(first);
+  });
+
+  it('needs a member id', () => {
+    expect(decodeHello(encodeHello({ ...hello, memberId: asMemberId('') }))).toBeUndefined();
+  });
+});

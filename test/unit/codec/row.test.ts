@@ -1,0 +1,98 @@
+/** Rows of a checkpoint: they come back equal, in an order that lets them be linked as they come. */
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { decodeNodeTies, decodeRow, type Row, type StateRow } from '../../../src/codec/row.js';
+import { asMemberId, asRevision, asSessionId } from '../../../src/types/ids.js';
+import { comparePaths, isWithin } from '../../../src/types/path.js';
+import { anyPath } from '../../support/codec/command-arbitraries.js';
+import { anyRow, encodedRow, nodeRow } from '../../support/codec/row-arbitraries.js';
+
+describe('a row', () => {
+  it('comes back equal', () => {
+    fc.assert(
+      fc.property(anyRow, (row) => {
+        expect(decodeRow(encodedRow(row))).toEqual(row);
+      }),
+    );
+  });
+
+  it('cut or flipped anywhere never throws', () => {
+    fc.assert(
+      fc.property(anyRow, fc.nat(), fc.nat(255), (row, at, byte) => {
+        const { key, value } = encodedRow(row);
+        expect(decodeRow({ key, value: value.subarray(0, at % value.length) })).toBeUndefined();
+        const flipped = value.slice();
+        flipped[at % value.length] = byte;
+        decodeRow({ key, value: flipped });
+        decodeRow({ key: key.subarray(0, at % key.length), value });
+      }),
+    );
+  });
+
+  it('of random bytes never throws', () => {
+    const bytes = fc.uint8Array({ maxLength: 60 });
+    fc.assert(fc.property(bytes, bytes, (key, value) => void decodeRow({ key, value })));
+  });
+});
+
+describe('what ties a node to others', () => {
+  const tiesOf = ({ key, value }: Row) => {
+    const row = decodeRow({ key, value });
+    if (row?.table !== 'node') return undefined;
+    const { path, stat, acl, data } = row;
+    return { path, kind: stat.kind, owner: stat.owner, acl, dataLength: data.length };
+  };
+
+  it('is read as the whole row is, and refused with it', () => {
+    const anyNode = anyPath.chain(nodeRow).map(encodedRow);
+    fc.assert(
+      fc.property(anyNode, fc.nat(), fc.nat(255), ({ key, value }, at, byte) => {
+        expect(decodeNodeTies({ key, value })).toEqual(tiesOf({ key, value }));
+        const flipped = value.slice();
+        flipped[at % value.length] = byte;
+        const bad = [flipped, value.subarray(0, at % value.length), new Uint8Array([...value, 0])];
+        for (const one of bad)
+          expect(decodeNodeTies({ key, value: one })).toEqual(tiesOf({ key, value: one }));
+      }),
+      { numRuns: 500 },
+    );
+  });
+});
+
+describe('the order of keys', () => {
+  const key = (row: StateRow) => Buffer.from(encodedRow(row).key);
+
+  it('puts a node before those below it', () => {
+    fc.assert(
+      fc.property(anyPath, anyPath, (a, b) => {
+        const [x, y] = [fc.sample(nodeRow(a), 1)[0]!, fc.sample(nodeRow(b), 1)[0]!];
+        if (a !== b && isWithin(b, a)) expect(Buffer.compare(key(x), key(y))).toBeLessThan(0);
+        expect(Buffer.compare(key(x), key(y)) === 0).toBe(comparePaths(a, b) === 0);
+      }),
+    );
+  });
+
+  it('puts sessions before nodes and in the order of their ids', () => {
+    const session = (id: number): StateRow => ({
+      table: 'session',
+      id: asSessionId(id),
+      secretHash: new Uint8Array(32),
+      epoch: 1,
+      timeoutMs: 1,
+      graceMs: 0,
+      detached: false,
+      lastSeq: 0,
+      lastRevision: asRevision(0),
+      label: '',
+      openedTime: 0,
+      member: asMemberId('00000000000000aa'),
+      namespace: '',
+      holder: '',
+      identities: [],
+      window: [],
+    });
+    const ids = [1, 255, 256, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 53 - 1];
+    const keys = [...ids.map((id) => key(session(id))), key(fc.sample(nodeRow('/'), 1)[0]!)];
+    expect([...keys].sort(Buffer.compare)).toEqual(keys);
+  });
+});

@@ -1,0 +1,119 @@
+/** Settings of a service as JSON: they come back equal, and nothing that stands there is taken on trust. */
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { decodeSettings, encodeSettings, settingsProblem } from '../../../src/codec/settings.js';
+import { NO_SETTINGS, SERVICE_POLICIES, type ServiceSettings } from '../../../src/types/settings.js';
+import { mentioning } from '../../support/errors.js';
+
+const json = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
+const some: ServiceSettings = { policy: 'p2c', minimumHealthy: 50, fields: { 'x-team': 'search' } };
+
+const anySettings: fc.Arbitrary<ServiceSettings> = fc.record({
+  policy: fc.constantFrom('', ...SERVICE_POLICIES),
+  minimumHealthy: fc.integer({ min: 0, max: 100 }),
+  fields: fc.dictionary(
+    fc.string({ minLength: 1, maxLength: 10 }).map((name) => `x-${name}`),
+    fc.string({ maxLength: 20 }),
+    { noNullPrototype: true },
+  ),
+});
+
+describe('settings', () => {
+  it('come back equal when nothing speaks against them', () => {
+    fc.assert(
+      fc.property(anySettings, (settings) => {
+        if (settingsProblem(settings) !== undefined) return;
+        expect(decodeSettings(encodeSettings(settings))).toEqual(settings);
+      }),
+    );
+  });
+
+  it('that say nothing are no bytes, so that the service may be reaped', () => {
+    expect(encodeSettings(NO_SETTINGS)).toHaveLength(0);
+    expect(decodeSettings(new Uint8Array(0))).toEqual(NO_SETTINGS);
+  });
+
+  it('of a later version lose only what this one does not know', () => {
+    expect(decodeSettings(json({ ...some, split: { a: 1 } }))).toEqual(some);
+  });
+
+  it('of the wrong types are as if unset', () => {
+    const odd = { policy: 7, minimumHealthy: 101, fields: { a: 1, b: 'c' } };
+    expect(decodeSettings(json(odd))).toEqual({ ...NO_SETTINGS, fields: { b: 'c' } });
+  });
+
+  it('cannot reach a prototype', () => {
+    const text = '{"fields":{"__proto__":"x","a":"b"},"__proto__":{"policy":"evil"}}';
+    const decoded = decodeSettings(new TextEncoder().encode(text))!;
+    expect(Object.keys(decoded.fields)).toEqual(['a']);
+    expect(decoded.policy).toBe('');
+  });
+
+  it.each([['[]'], ['"x"'], ['null'], ['{'], ['7'], ['\u0000']])('%s are none', (text) => {
+    expect(decodeSettings(new TextEncoder().encode(text))).toBeUndefined();
+  });
+
+  it('never throw, whatever the bytes', () => {
+    fc.assert(fc.property(fc.uint8Array(), (bytes) => void decodeSettings(bytes)));
+    fc.assert(fc.property(fc.jsonValue(), (value) => void decodeSettings(json(value))));
+  });
+});
+
+describe('settings are turned away before they are proposed', () => {
+  const many = Object.fromEntries(Array.from({ length: 257 }, (_, i) => [`x-${i}`, '']));
+  // The last column is data that the message must contain; the snapshot has the whole text.
+  // The prefix "too large" is not prose: the API derives the code TOO_LARGE from it.
+  const rows: [string, Partial<ServiceSettings>, string[]][] = [
+    ['more than all must be healthy', { minimumHealthy: 101 }, ['100']],
+    ['less than none must be', { minimumHealthy: -1 }, ['100']],
+    ['part of a per cent', { minimumHealthy: 0.5 }, ['100']],
+    ['a policy as long as a text', { policy: 'x'.repeat(256) }, ['policy']],
+    ['a field without a name', { fields: { '': 'x' } }, ['""']],
+    [
+      'a field that would be a prototype',
+      { fields: Object.fromEntries([['__proto__', 'x']]) },
+      ['__proto__'],
+    ],
+    ['a policy that is misspelt', { policy: 'rund-robin' }, ['round-robin']],
+    ['a policy that nobody has', { policy: 'magic' }, ['p2c, p2c-ewma']],
+    ['a field that is misspelt', { fields: { 'breaker.openMS': '5' } }, ['breaker.openMs']],
+    ['a field of nobody', { fields: { owner: 'ann' } }, ['x-owner']],
+    ['a number out of its range', { fields: { panicPercent: '101' } }, ['100', '101']],
+    ['no number', { fields: { 'retry.attemptsMax': '' } }, ['retry.attemptsMax', '10']],
+    ['instances that cannot be counted', { fields: { expected: '2.5' } }, ['expected', '2.5']],
+    ['part of an instance', { fields: { subset: '2.5' } }, ['subset', '2.5']],
+    [
+      'a subset for callers that all have to know all',
+      { policy: 'ring-hash', fields: { subset: '20' } },
+      ['ring-hash', 'subset'],
+    ],
+    ['no switch', { fields: { ejection: 'no' } }, ['ejection', 'off']],
+    ['no failover', { fields: { failover: 'a,,b' } }, ['failover', 'place', 'off']],
+    ['more fields than a person reads', { fields: many }, ['too large', '256']],
+    [
+      'more bytes than subscribers should be sent',
+      { fields: { 'x-a': 'x'.repeat(65_536) } },
+      ['too large', '65536'],
+    ],
+  ];
+  it.each(rows)('%s', (_, change, data) => {
+    const problem = settingsProblem({ ...some, ...change });
+    expect(problem).toEqual(mentioning(...data));
+    expect(problem).toMatchSnapshot();
+  });
+
+  it('and good ones are not', () => {
+    expect(settingsProblem(some)).toBeUndefined();
+    expect(settingsProblem(NO_SETTINGS)).toBeUndefined();
+    const fields = {
+      'breaker.openMs': '1000',
+      boundedLoad: 'off',
+      retry: 'off',
+      serviceBreaker: 'on',
+      failover: 'primary,replica',
+      expected: '10',
+      subset: '20',
+    };
+    expect(settingsProblem({ ...some, policy: 'pick-first', fields })).toBeUndefined();
+  });
+});

@@ -1,0 +1,398 @@
+/**
+ * What the golden files hold: one example of everything that a member writes to its disk, built by the
+ * production code from fixed values.
+ */
+
+import { encodeCheckpointMeta } from '../../../src/codec/checkpoint.js';
+import { ByteWriter } from '../../../src/codec/cursor.js';
+import {
+  type NodeRow,
+  type Row,
+  type StateRow,
+  writeRowKey,
+  writeRowValue,
+} from '../../../src/codec/row.js';
+import { openCheckpointStore } from '../../../src/storage/checkpoint-store.js';
+import { writeIdentity } from '../../../src/storage/identity.js';
+import { MemoryDisk } from '../../../src/storage/memory-disk.js';
+import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
+import { encodeStoredMeta } from '../../../src/storage/state-database.js';
+import { openWal } from '../../../src/storage/wal.js';
+import type { CommandBody } from '../../../src/types/command.js';
+import { firstHistory } from '../../../src/types/history.js';
+import {
+  asClusterId,
+  asIndex,
+  asMemberId,
+  asRevision,
+  asSessionId,
+  asTerm,
+} from '../../../src/types/ids.js';
+import type {
+  CheckpointMeta,
+  Configuration,
+  HardState,
+  SnapshotMeta,
+} from '../../../src/types/log.js';
+import { rootOf } from '../../../src/types/namespace.js';
+import { type NodeStat, NULL_DATA } from '../../../src/types/node.js';
+import { createRandom, runOf } from '../../support/storage/wal-support.js';
+import { create, entryBytes, remove, set } from '../../support/tree/driver.js';
+
+const MEMBER = asMemberId('1111111122222222');
+export const OWNER = { clusterId: asClusterId('c'.repeat(32)), memberId: MEMBER };
+const TIME = 1_790_000_000_000;
+export const FOUNDERS = {
+  voters: [
+    { id: MEMBER, name: 'r1', peerAddress: '10.0.0.1:8656' },
+    { id: asMemberId('3333333344444444'), name: 'r2', peerAddress: '10.0.0.2:8656' },
+  ],
+  learners: [],
+};
+
+const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text));
+const rev = (n: number) => asRevision(n);
+
+const STAT: NodeStat = {
+  kind: 'persistent',
+  createRevision: rev(3),
+  modifyRevision: rev(7),
+  childrenRevision: rev(9),
+  createTime: TIME,
+  modifyTime: TIME + 1_000,
+  version: 2,
+  createCount: 5,
+  aclVersion: 1,
+  owner: asSessionId(0),
+  ttlMs: 0,
+  ordinal: 0,
+  sequence: 0,
+  incarnation: rev(0),
+  dataLength: 0,
+  childCount: 0,
+};
+
+function node(path: string, data: Uint8Array, changes: Partial<NodeStat> = {}): NodeRow {
+  const stat = { ...STAT, ...changes, dataLength: data.length };
+  return { table: 'node', path, stat, author: undefined, data, acl: [] };
+}
+
+const ANN = { who: 'ann as token:ops', why: 'more room' } as const;
+const LIMITS = { ...node('/limits', bytes('{"rps":100}')), author: ANN };
+
+const STAGING = rootOf('staging');
+
+const TOKEN = { kind: 'token', roles: ['service'], hash: 'ab'.repeat(32), endsAt: TIME } as const;
+
+const ISSUER = {
+  kind: 'issuer',
+  issuer: 'https://kubernetes.default.svc',
+  audience: 'rollcall',
+  keys: '{"keys":[]}',
+} as const;
+
+export const ROWS: Readonly<Record<string, StateRow>> = {
+  'a quota': { table: 'quota', path: '/jobs', limits: { nodes: 1_000, bytes: 65_536 } },
+  'a quota of a namespace': { table: 'quota', path: STAGING, limits: { nodes: 1_000, bytes: 0 } },
+  'an origin': { table: 'origin', member: MEMBER, boot: 4, number: 300 },
+  'a session': {
+    table: 'session',
+    id: asSessionId(40),
+    secretHash: new Uint8Array(32).fill(0xab),
+    epoch: 2,
+    timeoutMs: 10_000,
+    graceMs: 2_000,
+    detached: true,
+    lastSeq: 2,
+    lastRevision: rev(51),
+    label: 'vm-1',
+    openedTime: TIME,
+    member: MEMBER,
+    namespace: '',
+    holder: 'cert:web',
+    identities: ['ip:10.0.0.7', 'token:web'],
+    window: [
+      { seq: 1, bodyHash: 0xdeadbeef, revision: rev(50), outcome: { type: 'deleted' } },
+      {
+        seq: 2,
+        bodyHash: 0x01020304,
+        revision: rev(51),
+        outcome: { type: 'refused', code: 'NODE_EXISTS', position: -1, detail: '/a' },
+      },
+    ],
+  },
+  'a session that transacted': {
+    table: 'session',
+    id: asSessionId(41),
+    secretHash: new Uint8Array(32).fill(0xcd),
+    epoch: 1,
+    timeoutMs: 10_000,
+    graceMs: 0,
+    detached: false,
+    lastSeq: 1,
+    lastRevision: rev(52),
+    label: '',
+    openedTime: TIME,
+    member: MEMBER,
+    namespace: '',
+    holder: 'cert:web',
+    identities: ['ip:10.0.0.7', 'token:web'],
+    window: [
+      {
+        seq: 1,
+        bodyHash: 0x01020304,
+        revision: rev(52),
+        outcome: { type: 'transacted', results: [{ type: 'deleted' }, { type: 'checked' }] },
+      },
+    ],
+  },
+  'a session in a namespace': {
+    table: 'session',
+    id: asSessionId(42),
+    secretHash: new Uint8Array(32).fill(0xef),
+    epoch: 1,
+    timeoutMs: 10_000,
+    graceMs: 0,
+    detached: false,
+    lastSeq: 0,
+    lastRevision: rev(53),
+    label: '',
+    openedTime: TIME,
+    member: MEMBER,
+    namespace: 'staging',
+    holder: '',
+    identities: ['ip:10.0.0.7', 'token:web'],
+    window: [],
+  },
+  'an override': {
+    table: 'override',
+    service: 'web',
+    id: 'vm-1-80',
+    override: { action: 'drain', who: 'ann', reason: 'disk', until: TIME, revision: rev(12) },
+  },
+  'an override in a namespace': {
+    table: 'override',
+    service: `${STAGING}/web`,
+    id: 'vm-1-80',
+    override: { action: 'drain', who: 'ann', reason: '', until: 0, revision: rev(12) },
+  },
+  'the root': node('/', bytes('')),
+  'a node with an access list': {
+    ...node('/jobs/ä', bytes('hello'), { kind: 'ttl', ttlMs: 60_000 }),
+    acl: [{ scheme: 'world', id: 'anyone', permissions: 31 }],
+  },
+  'a node that tells who wrote it': LIMITS,
+  'a node whose data is null': node('/nothing', NULL_DATA),
+  'an instance': node('/services/web/vm-1-80', bytes('{"name":"web"}'), {
+    kind: 'ephemeral',
+    owner: asSessionId(40),
+    ordinal: 1,
+    sequence: 4,
+    incarnation: rev(7),
+  }),
+  'the root of a namespace': node(STAGING, bytes('')),
+  'a node in a namespace': node(`${STAGING}/jobs`, bytes('x')),
+  'a departure': {
+    table: 'departure',
+    service: 'web',
+    id: 'vm-1-80',
+    revision: rev(60),
+    ordinal: 1,
+    time: TIME,
+    reason: 'expired',
+    address: '10.0.0.1',
+    port: 80,
+    sequence: 4,
+    createRevision: rev(3),
+    incarnation: rev(7),
+    session: asSessionId(40),
+    timeoutMs: 10_000,
+    graceMs: 2_000,
+    member: MEMBER,
+    who: '',
+    why: '',
+  },
+  'an audit entry': {
+    table: 'audit',
+    revision: rev(61),
+    time: TIME,
+    action: 'drain',
+    subject: 'web/vm-1-80',
+    who: 'ann',
+    why: 'disk',
+  },
+  'the cluster version': { table: 'version', version: 11, isAuto: false },
+  'a cluster version that rises by itself': { table: 'version', version: 12, isAuto: true },
+  'a role': {
+    table: 'rule',
+    name: 'deployer',
+    rule: { kind: 'role', grants: ['register web-*', 'read /config'] },
+  },
+  'a token': { table: 'rule', name: 'web', rule: TOKEN },
+  'a token that was renewed': {
+    table: 'rule',
+    name: 'web',
+    rule: { ...TOKEN, former: { hash: 'cd'.repeat(32), endsAt: TIME } },
+  },
+  'a token of a namespace': { table: 'rule', name: `${STAGING}/ci`, rule: TOKEN },
+  'an issuer': { table: 'rule', name: 'k8s', rule: ISSUER },
+  'a value that a node had': {
+    table: 'past',
+    path: '/limits',
+    revision: rev(70),
+    ordinal: 1,
+    time: TIME,
+    isDeleted: true,
+    by: { who: 'ip:10.0.0.7', why: '' },
+    node: encodeRow(LIMITS).value,
+  },
+};
+
+export function encodeRow(row: StateRow): Row {
+  const [key, value] = [new ByteWriter(), new ByteWriter()];
+  writeRowKey(row, key);
+  writeRowValue(row, value);
+  return { key: key.finish().slice(), value: value.finish().slice() };
+}
+
+const SNAPSHOT: SnapshotMeta = { index: asIndex(2), term: asTerm(1), configuration: FOUNDERS };
+
+export const CHECKPOINT: CheckpointMeta = {
+  formatVersion: 1,
+  snapshot: SNAPSHOT,
+  time: TIME,
+  digest: '0123456789abcdef',
+};
+
+const STEPS = [
+  create('/a', { data: bytes('x'), nodeKind: 'ephemeral', sequential: true }),
+  set('/a', 'y', 3),
+  remove('/b'),
+] as const;
+const GUARDS = [{ path: '/a', exists: true, version: 7 }] as const;
+
+/** Of the log, what a segment with plain changes does not show. */
+export const BODIES: Readonly<Record<string, CommandBody>> = {
+  'a transaction': { kind: 'transact', guards: GUARDS, operations: STEPS },
+  'null as data': {
+    kind: 'transact',
+    guards: [],
+    operations: [create('/a', { data: NULL_DATA }), { ...set('/a', ''), data: NULL_DATA }],
+  },
+  'a transaction that checks': {
+    kind: 'transact',
+    guards: [],
+    operations: [...STEPS, { kind: 'check', path: '/a', version: 4 }],
+  },
+  'a transaction that raises numbers': {
+    kind: 'transact',
+    guards: [],
+    operations: [create('/a'), { kind: 'raise', path: '/a', version: 3, createCount: 70_000 }],
+  },
+  'a raise of the cluster version': { kind: 'raiseVersion', version: 11 },
+  'an upgrade by an operator': {
+    kind: 'upgrade',
+    version: 12,
+    isAuto: true,
+    who: 'ada@ops',
+    why: '',
+  },
+  'a rule of access': {
+    kind: 'setRule',
+    name: 'cert:ann',
+    rule: { kind: 'holder', roles: ['admin'] },
+    who: 'bob',
+    why: 'on call',
+  },
+  'a rule that goes': { kind: 'removeRule', what: 'token', name: 'web', who: 'bob', why: '' },
+  'a new namespace': { kind: 'createNamespace', name: 'staging', who: 'bob', why: '' },
+  'a namespace that goes': {
+    kind: 'removeNamespace',
+    name: 'staging',
+    recursive: true,
+    who: 'bob',
+    why: '',
+  },
+  'a change in a namespace': set('/jobs', 'x'),
+  'an end after which instances stay': {
+    ...{ kind: 'expireSession', session: asSessionId(40), epoch: 2, term: asTerm(3) },
+    ...{ lastRevision: rev(51), cause: 'expiry', keepsInstances: true },
+  },
+  'an instance that comes back': {
+    ...{ kind: 'recallInstance', path: '/services/web/vm-1-80', data: bytes('{"name":"web"}') },
+    ...{ acl: [], identities: ['token:web'] },
+  },
+  'a word against suspects': { kind: 'dropSuspects', service: 'web', who: 'ann', why: 'rack 7' },
+  'a refusal in the place of a change': {
+    kind: 'refuse',
+    bodyHash: 0xfeed,
+    refusal: { type: 'refused', code: 'DENIED', position: -2, detail: 'cert:ann lacks "read /a"' },
+  },
+};
+/** Those of others were asked in the default one. */
+export const NAMESPACES: Readonly<Record<string, string>> = {
+  'a change in a namespace': 'staging',
+};
+
+const ENTRIES = ['/a', '/b', '/c'].map((path) =>
+  entryBytes(create(path, { data: bytes(path) }), { number: 1 }),
+);
+export const RUNS = [runOf(1, ENTRIES.slice(0, 2), 1), runOf(3, ENTRIES.slice(2), 2)];
+export const HARD_STATE: HardState = {
+  term: asTerm(2),
+  votedFor: MEMBER,
+  commitIndex: asIndex(2),
+};
+
+/** Preamble, a mark, two entries, a third in another term, trimmed behind the second, a payload that is masked. */
+export async function exampleDisk(): Promise<MemoryDisk> {
+  const disk = new MemoryDisk();
+  const history = firstHistory(OWNER.clusterId);
+  await writeIdentity(disk, {
+    memberId: MEMBER,
+    history,
+    founders: FOUNDERS,
+    version: 12,
+    boot: 4,
+    name: 'r1',
+  });
+  const options = { ...OWNER, founders: FOUNDERS, random: createRandom(1), allocateBytes: 512 };
+  const { log } = await openWal(disk, options);
+  await log.append({ runs: [RUNS[0]!], hardState: { ...HARD_STATE, term: asTerm(1) } });
+  await log.append({ runs: [RUNS[1]!], hardState: HARD_STATE });
+  await log.append({ runs: [MASKED], hardState: HARD_STATE });
+  await log.trim(SNAPSHOT);
+  await log.quarantine('no frame at 4096', { hardStateIntact: true });
+  await openCheckpointStore(disk, new MemoryStateDatabases(), undefined);
+  return disk;
+}
+
+/** A kilobyte of zeros would be two sectors that look never written. */
+export const MASKED = runOf(4, [entryBytes(create('/zeros', { data: new Uint8Array(1_024) }))], 2);
+
+export const SEGMENT = 'log-000000000001.wal';
+export const JSON_FILES = ['identity.json', 'current-state.json', 'quarantine.json'];
+
+export const CONFIGURATIONS: Readonly<Record<string, Configuration>> = {
+  'the founders': FOUNDERS,
+  'one learns where another was removed': {
+    voters: FOUNDERS.voters.slice(0, 1),
+    learners: [{ id: asMemberId('5555555566666666'), name: 'r2', peerAddress: '10.0.0.2:8656' }],
+    removed: [asMemberId('3333333344444444')],
+    barred: ['r3'],
+  },
+  'an operator wants five voters': {
+    ...FOUNDERS,
+    target: 5,
+    act: { action: 'memberVoters', subject: '5', who: 'ada@ops', why: 'a third rack' },
+  },
+};
+
+/** As it goes to another member. */
+export function checkpointDescription(): Uint8Array {
+  return encodeCheckpointMeta(CHECKPOINT).slice();
+}
+
+export function storedDescription(): Uint8Array {
+  return encodeStoredMeta(CHECKPOINT);
+}

@@ -1,0 +1,25 @@
+/** Goal: a vote that a member's disk has lost, and others remember, is not given twice. */
+import { expect, test } from 'vitest';
+import { asTerm } from '../../../src/types/ids.js';
+import { Cluster } from './support/cluster.js';
+import { answers, send } from './support/thesis.js';
+
+const ask = (cluster: Cluster, term: number) => {
+  send(cluster, `a→b voteRequest term=${term} last=0@0`);
+  return answers(cluster, 'b');
+};
+
+test('what others remember of a vote is on the disk, and nobody gets that vote again', () => {
+  const cluster = new Cluster(['a', 'b', 'c']);
+  cluster.act('b', ({ raft }) => raft.voted(asTerm(5)));
+  expect(ask(cluster, 5)).toMatchObject([{ term: 5, granted: false }]);
+  expect(ask(cluster, 6)).toMatchObject([{ term: 6, granted: true }]);
+});
+
+test('a term that is over, or that makes no sense, changes nothing', () => {
+  const cluster = new Cluster(['a', 'b', 'c']);
+  expect(ask(cluster, 6)).toMatchObject([{ granted: true }]);
+  for (const term of [5, 6, 2 ** 50]) cluster.act('b', ({ raft }) => raft.voted(asTerm(term)));
+  expect(cluster.get('b').raft.term).toBe(6);
+  expect(ask(cluster, 6)).toMatchObject([{ granted: true }]);
+});

@@ -1,0 +1,313 @@
+/**
+ * The house rules as tests. Each check is a function of text, tried here on text that breaks it, and
+ * then on the repository.
+ */
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { describe, expect, test } from 'vitest';
+import { listFiles } from '../../../scripts/staleness.mjs';
+import { cycleProblems } from '../../support/tidy/cycles.js';
+import { clockProblems, importProblems, LAYERS, purityProblems } from '../../support/tidy/layers.js';
+import {
+  deadFiles,
+  defaultExportProblems,
+  documentProblems,
+  fileNameProblems,
+  focusProblems,
+  headerProblems,
+  namedFileProblems,
+  sizeProblems,
+  wordProblems,
+} from '../../support/tidy/rules.js';
+import { codeOnly, functionsOf, importsOf } from '../../support/tidy/source.js';
+
+const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
+const CODE = /\.(tsx?|mjs|js)$/;
+const ENTRIES = [
+  'src/cli/main.ts',
+  'src/client/index.ts',
+  'src/testing/index.ts',
+  'src/integrations/servers/index.ts',
+  'src/integrations/grpc/index.ts',
+  'src/integrations/http/index.ts',
+  'src/integrations/metrics/index.ts',
+  'src/integrations/opentelemetry/index.ts',
+  'src/cli/demo/web-server.ts',
+  'src/page/main.tsx',
+];
+/** Ports have a twin in memory that only tests use. */
+const TWIN = /^src\/\w+\/memory-[\w-]+\.ts$/;
+const TOP_DOCUMENTS = [
+  'README.md',
+  'ARCHITECTURE.md',
+  'DECISIONS.md',
+  'CONTRIBUTING.md',
+  'CHANGELOG.md',
+  'cluster/README.md',
+  'cluster/docker/README.md',
+];
+
+function read(folder: string): Map<string, string> {
+  const paths: string[] = existsSync(join(ROOT, folder)) ? listFiles(folder) : [];
+  const code = paths.filter((path) => CODE.test(path));
+  return new Map(code.map((path) => [path, readFileSync(join(ROOT, path), 'utf8')]));
+}
+
+const src = new Map([...read('src')].filter(([path]) => !path.startsWith('src/gen/')));
+/** Standalone programs. They follow the same size and header rules as `src`. */
+const PROGRAM_FOLDERS = ['scripts', 'docs/examples', 'cluster/grafana', 'test/bench', 'test/tools'];
+const programs = new Map(PROGRAM_FOLDERS.flatMap((folder) => [...read(folder)]));
+const tests = new Map([...read('test')].filter(([path]) => !programs.has(path)));
+const all = new Map([...src, ...tests, ...programs]);
+
+type Check = (path: string, source: string) => string[];
+const over = (files: ReadonlyMap<string, string>, check: Check) =>
+  [...files].flatMap(([path, source]) => check(path, source));
+const belowSrc =
+  (check: Check): Check =>
+  (path, source) =>
+    check(path.slice('src/'.length), source);
+
+describe('the repository', () => {
+  test('imports in one direction only', () => {
+    expect(over(src, belowSrc(importProblems))).toEqual([]);
+  });
+
+  test('has no files that import each other, types included', () => {
+    expect(cycleProblems(src)).toEqual([]);
+  });
+
+  test('keeps its pure layers pure', () => {
+    expect(over(src, belowSrc(purityProblems))).toEqual([]);
+  });
+
+  test('does not use the system clock in protocol adapters', () => {
+    expect(over(src, belowSrc(clockProblems))).toEqual([]);
+  });
+
+  test('keeps files and functions short', () => {
+    expect(over(new Map([...src, ...programs]), sizeProblems)).toEqual([]);
+    const long = over(tests, sizeProblems).filter((problem) => problem.includes('allowed'));
+    expect(long).toEqual([]);
+  });
+
+  test('uses its own words', () => {
+    const spoken = new Map([...all].filter(([path]) => !path.startsWith('test/support/tidy/')));
+    spoken.delete('test/unit/repository/tidy.test.ts');
+    expect(over(spoken, wordProblems)).toEqual([]);
+  });
+
+  test('names its files', () => {
+    expect([...all.keys()].flatMap(fileNameProblems)).toEqual([]);
+  });
+
+  test('says at the top of each source what it owns', () => {
+    expect(over(new Map([...src, ...programs]), headerProblems)).toEqual([]);
+  });
+
+  test('focuses and mutes no test', () => {
+    expect(over(tests, focusProblems)).toEqual([]);
+  });
+
+  test('exports by name', () => {
+    expect(over(src, defaultExportProblems)).toEqual([]);
+  });
+
+  test('has no forgotten files', () => {
+    const twins = [...src.keys()].filter((path) => TWIN.test(path));
+    expect(deadFiles(src, [...ENTRIES, ...twins])).toEqual([]);
+    const runs = [...tests.keys()].filter((path) => /\.(test(-d)?|fault)\.ts$/.test(path));
+    const started = [...tests.keys()].filter((path) => path.startsWith('test/support/programs/'));
+    expect(deadFiles(tests, [...runs, ...started])).toEqual([]);
+    const unusedByTests = new Set(deadFiles(new Map([...src, ...tests]), runs));
+    expect(twins.filter((path) => unusedByTests.has(`${path}: unused`))).toEqual([]);
+  });
+
+  test('starts its own files from where they stand: a bundle has them beside each other', () => {
+    const started = [...src].flatMap(([path, text]) =>
+      [...text.matchAll(/new URL\('([^']+\.js)', import\.meta\.url\)/g)].map(
+        ([, name]) => `${path} starts ${name}`,
+      ),
+    );
+    expect(started.length).toBeGreaterThan(0);
+    expect(started.filter((one) => !/ starts \.\/[\w-]+\.js$/.test(one))).toEqual([]);
+  });
+
+  test('has documents with titles, and links that lead somewhere', () => {
+    const documents = [...TOP_DOCUMENTS, ...listFiles('docs')].filter((p) => p.endsWith('.md'));
+    const problems = documents.flatMap((path) =>
+      documentProblems(path, readFileSync(join(ROOT, path), 'utf8'), (target) =>
+        existsSync(join(ROOT, target)),
+      ),
+    );
+    expect(problems).toEqual([]);
+  });
+});
+
+test('the map of the code and its comments name files that there are', () => {
+  const paths = [...all.keys(), ...listFiles('src/gen')].map((path) => `/${path}`);
+  const exists = (name: string): boolean => paths.some((path) => path.endsWith(`/${name}`));
+  const map = readFileSync(join(ROOT, 'ARCHITECTURE.md'), 'utf8');
+  const texts = new Map([...src, ...programs, ['ARCHITECTURE.md', map]]);
+  expect(over(texts, (path, text) => namedFileProblems(path, text, exists))).toEqual([]);
+});
+
+describe('the checks', () => {
+  test('code is told from comments, strings, templates and regular expressions', () => {
+    const source = `a('Date'); // Date\n/* Date\n */ b(/[/]'Date/.test(\`\${\`Date\`} Date\`)); c`;
+    const code = codeOnly(source);
+    expect(code).not.toContain('Date');
+    expect(code).toHaveLength(source.length);
+    expect(code.split('\n')[2]).toMatch(/b\(.*\.test\(.*\)\); c$/);
+    expect(codeOnly('const half = a / b; const c = d / e;')).toContain('a / b; const c = d / e');
+  });
+
+  test('elements are code, and what follows them too', () => {
+    const source = `<A b={c} /> ; <b>{Date}</b> ; d('Date') ; <A b={c} />`;
+    const code = codeOnly(source);
+    expect(code).toContain('<b>{Date}</b> ; d(      ) ; <A');
+  });
+
+  test('imports are found in all their forms', () => {
+    const source = [
+      "import type { A } from './a.js';",
+      "import './b.js';",
+      "import {\n  c,\n} from './c.js';",
+      "export * from './d.js';",
+      "const e = await import('./e.js');",
+      "export { f } from './f.js';",
+    ].join('\n');
+    const names = importsOf(source).map(({ specifier }) => specifier);
+    expect(names.sort().join()).toBe('./a.js,./b.js,./c.js,./d.js,./e.js,./f.js');
+    expect(importsOf(source)[0]!.typeOnly).toBe(true);
+  });
+
+  test.each([
+    ['tree/apply.ts', "import { z } from '../raft/node.js';"],
+    ['types/ids.ts', "import { z } from '../codec/run.js';"],
+    ['raft/node.ts', "import fs from 'node:fs';"],
+    ['server/member.ts', "import { z } from '../doors/grpc/server.js';"],
+    ['server/member.ts', "import { z } from '../client/index.js';"],
+    ['server/service.ts', "import type { z } from './clients/connection.js';"],
+    ['server/watches/watch.ts', "import type { z } from '../clients/connection.js';"],
+    ['server/leader/leading.ts', "import type { z } from '../core.js';"],
+    ['doors/http/server.ts', "import { z } from '../grpc/server.js';"],
+    ['doors/without-a-line/server.ts', "import { z } from '../grpc/server.js';"],
+    ['doors/http/server.ts', "import { z } from '../../server/metrics/metrics.js';"],
+    ['doors/http/server.ts', "import type { z } from '../../server/core.js';"],
+    ['client/index.ts', "import type { z } from '../server/service.js';"],
+    ['client/index.ts', "import { Level } from 'level';"],
+    ['cli/commands/status.ts', "import { z } from '../../server/main.js';"],
+    ['client/balancers/p2c.ts', "import { z } from '../core/session.js';"],
+    ['loose.ts', "import { z } from './types/ids.js';"],
+  ])('%s may not: %s', (path, source) => {
+    expect(importProblems(path, source)).not.toEqual([]);
+  });
+
+  test.each([
+    ['doors/http/server.ts', "import type { z } from '../../server/metrics/metrics.js';"],
+    ['doors/http/server.ts', "import { serve } from '@hono/node-server';"],
+    ['storage/log.ts', "import { open } from 'node:fs/promises';"],
+    ['client/balancers/p2c.ts', "import { z } from './balancer.js';"],
+  ])('%s may: %s', (path, source) => {
+    expect(importProblems(path, source)).toEqual([]);
+  });
+
+  test('files that import each other are found, on a detour and for types alone', () => {
+    const files = new Map([
+      ['src/a.ts', "import { b } from './b.js';"],
+      ['src/b.ts', "import type { C } from './c/c.js';"],
+      ['src/c/c.ts', "import type { A } from '../a.js';\nimport { d } from '../d.js';"],
+      ['src/d.ts', "import { e } from './e.js';"],
+      ['src/e.ts', ''],
+    ]);
+    expect(cycleProblems(files)).toEqual(['import each other: src/a.ts, src/b.ts, src/c/c.ts']);
+    files.set('src/c/c.ts', "import { d } from '../d.js';");
+    expect(cycleProblems(files)).toEqual([]);
+  });
+
+  test('every layer of the table has a folder', () => {
+    const missing = LAYERS.filter(({ folder }) => !existsSync(join(ROOT, 'src', folder)));
+    expect(missing.map(({ folder }) => folder)).toEqual([]);
+  });
+
+  test.each([
+    'async function f() {}',
+    'setTimeout(f)',
+    'Date.now()',
+    'Math.random()',
+    'process.exit()',
+  ])('a pure layer may not hold %s', (source) => {
+    expect(purityProblems('tree/apply.ts', source)).toHaveLength(1);
+    expect(purityProblems('server/member.ts', source)).toEqual([]);
+    expect(purityProblems('tree/apply.ts', `// ${source}`)).toEqual([]);
+  });
+
+  test.each(["import { systemTime } from '../time/system.js';", 'Date.now()', 'performance.now()'])(
+    'a protocol adapter may not contain %s',
+    (source) => {
+      expect(clockProblems('doors/ports.ts', source)).toHaveLength(1);
+      expect(clockProblems('server/main.ts', source)).toEqual([]);
+    },
+  );
+
+  test('functions are measured by their indentation', () => {
+    const body = '    work();\n'.repeat(80);
+    const method = `class A {\n  async run<T>(a: T): Promise<void> {\n${body}  }\n}\n`;
+    expect(functionsOf(method).map(({ line, length }) => [line, length])).toEqual([[2, 82]]);
+    expect(sizeProblems('a.ts', method)).toHaveLength(1);
+    const wide = `function f(\n  a: number,\n): void {\n${body}}\n`;
+    expect(sizeProblems('a.ts', wide)).toHaveLength(1);
+    expect(sizeProblems('a.ts', `const f = (a) => {\n${body}};\n`)).toHaveLength(1);
+    expect(sizeProblems('a.ts', `if (a) {\n${body}}\n`)).toEqual([]);
+    expect(sizeProblems('a.ts', 'a();\n'.repeat(801))).toHaveLength(1);
+  });
+
+  test('banned words name their replacement, and part of another word is free', () => {
+    expect(wordProblems('a.ts', 'const leaseId = 1;')[0]).toContain('use session');
+    expect(wordProblems('a.ts', 'release(); const isReleased = 1; // a lease')).toEqual([]);
+    expect(wordProblems('a.ts', '// TODO: later')).toHaveLength(1);
+    expect(wordProblems('a.ts', "open('/home/me/data')")).toHaveLength(1);
+    expect(wordProblems('src/a.ts', 'console.log(1)')).toHaveLength(1);
+  });
+
+  test('vague file names and missing headers are found', () => {
+    expect(fileNameProblems('src/tree/utils.ts')).toHaveLength(1);
+    expect(fileNameProblems('src/tree/Apply.ts')).toHaveLength(1);
+    expect(fileNameProblems('src/tree/apply.ts')).toEqual([]);
+    expect(headerProblems('a.ts', "import 'b';")).toHaveLength(1);
+    expect(headerProblems('a.ts', '#!/usr/bin/env node\n/** Owns a. */')).toEqual([]);
+  });
+
+  test('focused and muted tests are found, a reasoned skip is free', () => {
+    expect(focusProblems('a.test.ts', "test.only('a')")).toHaveLength(1);
+    expect(focusProblems('a.test.ts', "describe.concurrent.skip('a')")).toHaveLength(1);
+    expect(focusProblems('a.test.ts', "context.skip('no python here')")).toEqual([]);
+    expect(defaultExportProblems('a.ts', 'export default 1;')).toHaveLength(1);
+  });
+
+  test('a file that nothing imports is dead, and so is a circle of such', () => {
+    const files = new Map([
+      ['src/main.ts', "import { a } from './a.js';"],
+      ['src/a.ts', ''],
+      ['src/b.ts', "import { c } from './c.js';"],
+      ['src/c.ts', "import { b } from './b.js';"],
+    ]);
+    expect(deadFiles(files, ['src/main.ts'])).toEqual(['src/b.ts: unused', 'src/c.ts: unused']);
+  });
+
+  test('a file that a document names must be there', () => {
+    const exists = (name: string) => 'src/roll/view.ts'.endsWith(name);
+    expect(namedFileProblems('a.md', '`roll/view.ts` `view.ts` `gone.ts`', exists)).toEqual([
+      'a.md: names gone.ts, which is not there',
+    ]);
+  });
+
+  test('documents need a title, and their links a target', () => {
+    const exists = (path: string) => path === 'docs/b.md';
+    expect(documentProblems('docs/a.md', 'text', exists)).toHaveLength(1);
+    expect(documentProblems('docs/a.md', '# A\n[b](b.md#part) [c](https://c)', exists)).toEqual([]);
+    expect(documentProblems('docs/a.md', '# A\n[d](../d.md)', exists)).toHaveLength(1);
+  });
+});

@@ -1,0 +1,78 @@
+/** Goal: a grant counts everywhere as soon as it was acknowledged. Method: three members, one of which has not applied it yet. */
+import { createHash } from 'node:crypto';
+import { expect, test, vi } from 'vitest';
+import { tokenText } from '../../../src/codec/token.js';
+import type { GrpcContext } from '../../../src/doors/grpc/context.js';
+import { named } from '../../../src/doors/grpc/guarded.js';
+import type { Core } from '../../../src/server/core.js';
+import { Bearers } from '../../../src/trust/bearers.js';
+import type { Rule } from '../../../src/types/access.js';
+import { Trio } from './trio.js';
+
+const SECRET = 's'.repeat(43);
+const hash = createHash('sha256').update(SECRET).digest('hex');
+const SILENT = { debug() {}, info() {}, warn() {}, error() {} };
+
+/** Rules are enforced, and a member has missed who else was given a role. */
+function begin() {
+  const trio = new Trio();
+  const admin = trio.connect(trio.leader, ['cert:root']);
+  const rule = (name: string, wanted: Rule) => {
+    admin.write({ kind: 'setRule', name, rule: wanted, who: '', why: '' });
+    trio.turn();
+  };
+  rule('cert:root', { kind: 'holder', roles: ['admin'] });
+  rule('', { kind: 'mode', mode: 'enforce' });
+  trio.pass(500);
+  const behind = trio.followers[0]!;
+  const access = behind.parts.clients.gate;
+  trio.cut.add(trio.idOf(behind));
+  rule('ip:10.0.0.7', { kind: 'holder', roles: ['caller'] });
+  rule('web', { kind: 'token', roles: ['caller'], hash, endsAt: 0 });
+  trio.cut.clear();
+  expect(access.isStranger(['ip:10.0.0.7'])).toBe(true);
+  return { trio, behind, access };
+}
+
+function bearersAt({ parts }: Core, trio: Trio): Bearers {
+  const access = parts.clients.gate;
+  const ports = { nowMs: () => trio.nowMs, wallMs: () => trio.nowMs, after: () => {} };
+  const metrics = { loginFailed() {} };
+  return new Bearers({ member: 'r1', access, logger: SILENT, metrics, ports });
+}
+
+test('whoever was given a role at another member a moment ago is let in, once this one knows', () => {
+  const { trio, behind, access } = begin();
+  const heard: boolean[] = [];
+  const context = { service: { access }, bearers: bearersAt(behind, trio) };
+  const call = {
+    ...{ header: () => undefined, getPeer: () => '10.0.0.7:1', proven: [], isOver: false },
+    ...{ wait() {}, proceed() {}, known: () => true },
+  };
+  const handler = () => heard.push(access.isStranger(['ip:10.0.0.7']));
+  named(handler, context as unknown as GrpcContext)(call as never);
+  trio.pass(300);
+  expect(heard).toEqual([false]);
+});
+
+test('so is whoever shows a token that was made there', async () => {
+  const { trio, behind } = begin();
+  const found = bearersAt(behind, trio).identify(`Bearer ${tokenText('web', SECRET)}`, {
+    ...{ address: '10.0.0.8', isLocal: false },
+  });
+  trio.pass(300);
+  expect(await found).toEqual({ identity: 'token:web', endsAt: 0 });
+});
+
+test('however many strangers come, they cost the members ten reads a second', () => {
+  const { trio, behind, access } = begin();
+  const asked = vi.spyOn(behind.raft, 'readIndex');
+  let judged = 0;
+  for (let i = 0; i < 50; i++) {
+    for (let n = 0; n < 100; n++) access.whenCertain(() => judged++);
+    trio.pass(30);
+  }
+  trio.pass(300);
+  expect(judged).toBe(5_000);
+  expect(asked.mock.calls.length).toBeLessThan(20);
+});

@@ -1,0 +1,120 @@
+/**
+ * Goal: a checkpoint that another member is fetching is there for as long as that goes on, however slow the
+ * link; one that nobody fetches any more is let go. Method: a cluster of one with its state in memory.
+ */
+
+import { expect, test } from 'vitest';
+import { Checkpointer } from '../../../src/server/replica/checkpointer.js';
+import { DEFAULT_TUNING, type Tuning } from '../../../src/server/tuning.js';
+import { openCheckpointStore } from '../../../src/storage/checkpoint-store.js';
+import { MemoryDisk } from '../../../src/storage/memory-disk.js';
+import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
+import type { LogStore } from '../../../src/storage/wal.js';
+import { systemTime } from '../../../src/time/system.js';
+import type { CheckpointChunk } from '../../../src/transport/transport.js';
+import { Solo } from './support.js';
+
+const SLOW_MS = 40_000;
+
+test('checkpoints come as often, however much of the log was dropped after the last', async () => {
+  const { write, consider, taken, log } = await setting({ checkpointBytes: 1_000 });
+  for (let i = 0; i < 12; i++) {
+    write(`/n${i}`);
+    log.write(500);
+    await consider();
+  }
+  expect(taken()).toBe(6);
+});
+
+test('a slow transfer is served to its end, while checkpoints go on', async () => {
+  const { write, checkpoint, fetch, pass } = await setting();
+  for (const path of ['/a', '/b', '/c', '/d']) write(path);
+  await checkpoint();
+  const chunks = fetch();
+  let next = await chunks.next();
+  let count = 0;
+  while (next.done !== true) {
+    count++;
+    pass(SLOW_MS);
+    write(`/while-${count}`);
+    await checkpoint();
+    next = await chunks.next();
+  }
+  expect(count).toBeGreaterThan(3);
+});
+
+test('a transfer that fell silent long ago has to start over', async () => {
+  const { write, checkpoint, fetch, pass } = await setting();
+  for (const path of ['/a', '/b', '/c', '/d']) write(path);
+  await checkpoint();
+  const chunks = fetch();
+  await chunks.next();
+  pass(2 * SLOW_MS);
+  write('/e');
+  await checkpoint();
+  await expect(chunks.next()).rejects.toThrow();
+});
+
+function raise(error: unknown): void {
+  throw error;
+}
+
+/** As much of a log as counts here: what is behind a checkpoint goes when that is asked for. */
+class CountedLog {
+  writtenBytes = 0;
+  sizeBytes = 0;
+
+  write(bytes: number): void {
+    this.writtenBytes += bytes;
+    this.sizeBytes += bytes;
+  }
+
+  async trim(): Promise<void> {
+    this.sizeBytes = 0;
+  }
+}
+
+async function setting(tuning: Partial<Tuning> = { checkpointEntries: 1 }) {
+  const solo = Solo.led();
+  const client = solo.connect();
+  const disk = new MemoryDisk();
+  const { store } = await openCheckpointStore(disk, new MemoryStateDatabases(), undefined);
+  const log = new CountedLog();
+  const checkpointer = new Checkpointer({
+    store,
+    log: log as unknown as LogStore,
+    clock: { ...systemTime, nowMs: () => solo.nowMs, wallMs: () => 0 },
+    tuning: { ...DEFAULT_TUNING, logKeptBytes: 0, ...tuning },
+    loaded: { ...solo.core.parts.applier.meta, index: solo.core.raft.trimmedIndex },
+  });
+  return {
+    log,
+    taken: () => checkpointer.figures.taken,
+    write: (path: string): void => {
+      const create = { kind: 'create', path, nodeKind: 'persistent', sequential: false } as const;
+      client.write({ ...create, data: new Uint8Array(200_000), ttlMs: 0, acl: [] });
+      solo.turn();
+    },
+    /** Ends after what is begun. */
+    consider: async (): Promise<void> => {
+      checkpointer.consider(solo.core.parts, raise);
+      for (let turn = 0; turn < 20; turn++) await new Promise((resolve) => setImmediate(resolve));
+    },
+    checkpoint: async (): Promise<void> => {
+      checkpointer.consider(solo.core.parts, raise);
+      await checkpointer.suspend();
+      checkpointer.installed({ ...solo.core.parts.applier.meta });
+    },
+    fetch: (): AsyncIterator<CheckpointChunk> => {
+      const { index, term } = solo.core.parts.applier.meta;
+      const request = { index, term, afterKey: undefined };
+      const rotten = (reason: string) => {
+        throw new Error(reason);
+      };
+      return checkpointer.serve(request, rotten)[Symbol.asyncIterator]();
+    },
+    pass: (ms: number): void => {
+      solo.nowMs += ms;
+    },
+  };
+}

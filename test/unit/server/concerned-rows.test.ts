@@ -1,0 +1,76 @@
+/**
+ * Goal: a restore that reads only the rows that it may change leaves the same state as one that reads all of them.
+ */
+import { expect, test } from 'vitest';
+import { ConcernedRows } from '../../../src/server/recover/restore.js';
+import { digestWithPart } from '../../../src/tree/tracked.js';
+import { Tree } from '../../../src/tree/tree.js';
+import { asRevision, asTerm } from '../../../src/types/ids.js';
+import type { CheckpointRow } from '../../../src/types/log.js';
+import { drivenState } from '../backup/support.js';
+import { create, type Driver } from '../../support/tree/driver.js';
+
+const SLICE_ROWS = 3;
+
+function rowsOf(tree: Tree, known: readonly CheckpointRow[] = []): CheckpointRow[] {
+  const rows = new Map(known.map((row) => [Buffer.from(row[0]).toString('hex'), row]));
+  const { puts, deletes } = tree.takeDirty().next(100_000) ?? { puts: [], deletes: [] };
+  for (const { key, value } of puts) rows.set(Buffer.from(key).toString('hex'), [key, value]);
+  for (const key of deletes) rows.delete(Buffer.from(key).toString('hex'));
+  return [...rows.values()].sort(([a], [b]) => Buffer.compare(a, b));
+}
+
+async function* inSlices(rows: readonly CheckpointRow[]) {
+  for (let i = 0; i < rows.length; i += SLICE_ROWS) yield rows.slice(i, i + SLICE_ROWS);
+}
+
+function load(tree: Tree, rows: readonly CheckpointRow[]): Tree {
+  const loader = Tree.load(tree.revision);
+  loader.add(rows.map(([key, value]) => ({ key, value })));
+  return loader.finish()!;
+}
+
+/** Names that sort between a node and what is below it, locks far down, and nothing that lasts only a session. */
+const STATES: Readonly<Record<string, () => Driver>> = {
+  'with servers and locks': () => {
+    const driver = drivenState();
+    const session = driver.open({ secret: 9 });
+    for (const path of ['/a', '/a-b', '/a/b', '/a/b c', '/a/b/c', '/a-b/c'])
+      driver.ask(create(path));
+    for (const [i, path] of ['/a/b/c/lock', '/a-b/lock', '/a/b!'].entries())
+      driver.ask(create(path, { nodeKind: 'ephemeral' }), { session, epoch: 1, seq: i + 1 });
+    return driver;
+  },
+  'with nothing that a restore ends': () => {
+    const driver = drivenState();
+    for (const { id } of driver.tree.sessionInfos({ after: 0 as never, limit: 9 }).sessions)
+      driver.ask({ kind: 'revokeSession', session: id, who: '', why: '' });
+    return driver;
+  },
+};
+
+test.each(Object.entries(STATES))(
+  'a state %s is restored as by reading all of it',
+  async (_, drive) => {
+    const { tree: original, time } = drive();
+    const rows = rowsOf(original);
+    const context = { revision: asRevision(2 ** 40), term: asTerm(3), time: time + 1 };
+    const whole = load(original, rows);
+    whole.restored(context);
+
+    const concerned = new ConcernedRows();
+    const passed: CheckpointRow[] = [];
+    for await (const slice of concerned.among(inSlices(rows))) passed.push(...slice);
+    expect(passed).toEqual(rows);
+    const part = concerned.load(original.revision);
+    expect(part.nodeCount).toBeLessThan(whole.nodeCount);
+    const before = part.digest();
+    part.restored(context);
+
+    const digest = digestWithPart(original.digest(), { before, after: part.digest() });
+    expect(digest).toBe(whole.digest());
+    const restored = rowsOf(part, rows);
+    expect(restored).toEqual(rowsOf(whole, rows));
+    expect(load(part, restored).digest()).toBe(digest);
+  },
+);

@@ -1,0 +1,116 @@
+/**
+ * Goal: however many are to hear of a change, no turn of the member is long: ticks and heartbeats go on in
+ * between, nobody is left out, and each is told in order.
+ */
+import { expect, test } from 'vitest';
+import { Flushing } from '../../../src/server/clients/clients.js';
+import { ClientConnection } from '../../../src/server/clients/connection.js';
+import { WatchHub } from '../../../src/server/watches/watch-hub.js';
+import { SLICE_MS_MAX, WATCHES_TOLD_AT_ONCE_MAX } from '../../../src/types/limits.js';
+import { create, Driver, set } from '../../support/tree/driver.js';
+
+/** What it costs to tell one watch. */
+const EACH_MS = 0.001;
+const TURN_MS = 0.1;
+
+/** Connections that each watch the same node so many times, on a clock that only their messages move. */
+class Crowd {
+  readonly driver = new Driver();
+  readonly hub = new WatchHub(this.driver.tree);
+  /** By connection: the revisions that its watches were told. */
+  readonly told: number[][] = [];
+  readonly #flushing: Flushing;
+  #nowMs = 0;
+  #isDue = false;
+
+  /** `lookMs`: what passes whenever somebody looks at the clock. */
+  constructor(connections: number, watches: number, lookMs = 0) {
+    const nowMs = () => {
+      this.#nowMs += lookMs;
+      return this.#nowMs;
+    };
+    const clock = { nowMs, wallMs: () => 0 };
+    const wake = () => {
+      this.#isDue = true;
+    };
+    this.#flushing = new Flushing({ clock, watches: this.hub, wake });
+    this.do(create('/seen'));
+    for (let i = 0; i < connections; i++) this.connect(watches);
+  }
+
+  do(body: Parameters<Driver['apply']>[0]): void {
+    this.hub.publish(this.driver.apply(body).events);
+  }
+
+  /** How long the turn took; undefined: there was nothing to do. */
+  turn(): number | undefined {
+    if (!this.#isDue) return undefined;
+    this.#isDue = false;
+    const beganMs = this.#nowMs;
+    this.#flushing.run();
+    return this.#nowMs - beganMs;
+  }
+
+  connect(watches: number, identities: readonly string[] = []): void {
+    const revisions: number[] = [];
+    this.told.push(revisions);
+    const sink = {
+      deliver: (
+        batch: Parameters<ConstructorParameters<typeof ClientConnection>[1]['deliver']>[0],
+      ) => {
+        this.#nowMs += TURN_MS + batch.length * EACH_MS;
+        for (const one of batch) if (one.type === 'events') revisions.push(one.batch.revision);
+      },
+      unsentBytes: () => 0,
+    };
+    const host = {
+      handle: () => {},
+      markDirty: (connection: ClientConnection) => this.#flushing.add(connection),
+    };
+    const connection = new ClientConnection({ identities, ordered: true, openedAtMs: 0 }, sink, {
+      ...host,
+      closed: () => {},
+    });
+    for (let watch = 1; watch <= watches; watch++) {
+      const place = { path: '/seen', scope: 'node', start: 'now' } as const;
+      this.hub.start(connection, { type: 'watch', id: watch, timeoutMs: 0, watch, ...place });
+    }
+  }
+}
+
+test.for([
+  ['a thousand connections', 1_000, 1],
+  ['many watches of few connections', 10, WATCHES_TOLD_AT_ONCE_MAX / 2],
+] as const)(
+  'changes that %s hear of are told in short turns, in order',
+  ([, connections, each]) => {
+    const crowd = new Crowd(connections, each);
+    const turnsMs: number[] = [];
+    for (let i = 0; i < 3; i++) {
+      crowd.do(set('/seen', `${i}`));
+      turnsMs.push(crowd.turn()!);
+    }
+    for (let ms = crowd.turn(); ms !== undefined; ms = crowd.turn()) turnsMs.push(ms);
+    expect(Math.max(...turnsMs)).toBeLessThan(SLICE_MS_MAX);
+    for (const revisions of crowd.told) {
+      expect(revisions).toHaveLength(3 * each);
+      expect(revisions).toEqual([...revisions].sort((a, b) => a - b));
+    }
+  },
+);
+
+test('who has one watch is told of a change in the first turn, whoever else has a thousand', () => {
+  const crowd = new Crowd(1_000, 1);
+  crowd.connect(1, ['token:ann']);
+  crowd.do(set('/seen', 'x'));
+  crowd.turn();
+  expect(crowd.told.at(-1)).toHaveLength(1);
+  expect(crowd.told.filter(({ length }) => length > 0).length).toBeLessThan(100);
+});
+
+test('on a starved machine, where time passes between any two looks, all are told nevertheless', () => {
+  const crowd = new Crowd(3, 1, SLICE_MS_MAX);
+  crowd.do(set('/seen', 'x'));
+  for (let i = 0; i < 3; i++) crowd.turn();
+  expect(crowd.told.map(({ length }) => length)).toEqual([1, 1, 1]);
+});

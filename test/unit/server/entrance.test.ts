@@ -1,0 +1,71 @@
+/** Goal: whoever writes without end waits for himself, and others pass; each connection's changes keep their order. */
+import { expect, it } from 'vitest';
+import { create, set } from '../../support/tree/driver.js';
+import { Solo, type TestClient } from './support.js';
+
+const LARGE = 'x'.repeat(900_000);
+
+function begin(): Solo {
+  const solo = Solo.led();
+  const client = solo.connect({ identities: [], ordered: false });
+  for (const path of ['/a', '/b']) client.write(create(path));
+  solo.turn();
+  return solo;
+}
+
+/** At which revisions they were applied. */
+function revisionsOf({ deliveries }: TestClient): readonly number[] {
+  return deliveries.flatMap((each) => (each.type === 'outcome' ? [each.revision] : []));
+}
+
+it('a change passes those of somebody who has many under way', () => {
+  const solo = begin();
+  const greedy = solo.connect({ identities: ['token:greedy'], ordered: false });
+  const ann = solo.connect({ identities: ['token:ann'], ordered: false });
+  for (let i = 0; i < 40; i++) greedy.write(set('/a', LARGE));
+  ann.write(set('/b', 'y'));
+  solo.pass(1_000);
+  expect(revisionsOf(greedy)).toHaveLength(40);
+  const earlier = revisionsOf(greedy).filter((revision) => revision < revisionsOf(ann)[0]!);
+  expect(earlier.length).toBeLessThan(6);
+});
+
+it('a change waits for one large value of somebody else, not for all that he has under way', () => {
+  const solo = begin();
+  const greedy = solo.connect({ identities: ['token:greedy'], ordered: false });
+  const ann = solo.connect({ identities: ['token:ann'], ordered: false });
+  for (let i = 0; i < 40; i++) greedy.write(set('/a', LARGE));
+  ann.write(set('/b', 'y'));
+  solo.pass(1_000);
+  expect(revisionsOf(greedy)).toHaveLength(40);
+  const earlier = revisionsOf(greedy).filter((revision) => revision < revisionsOf(ann)[0]!);
+  expect(earlier).toHaveLength(1);
+});
+
+it('who fills the room for changes that wait is turned away, and others are not', () => {
+  const solo = begin();
+  const greedy = solo.connect({ identities: ['token:greedy'], ordered: false });
+  const ann = solo.connect({ identities: ['token:ann'], ordered: false });
+  for (let i = 0; i < 100; i++) greedy.write(set('/a', LARGE));
+  const asked = ann.write(set('/b', 'y'));
+  solo.pass(1_000);
+  expect(greedy.take().some((each) => each.endsWith('OVERLOADED'))).toBe(true);
+  expect(ann.take()).toEqual([`${asked} set`]);
+});
+
+it('what one connection sends keeps its order, though its client says meanwhile who it is', () => {
+  const solo = begin();
+  const greedy = solo.connect({ identities: ['token:greedy'], ordered: false });
+  const client = solo.connect({ identities: ['ip:10.0.0.1'] });
+  client.open(1);
+  solo.turn();
+  client.take();
+  for (let i = 0; i < 10; i++) greedy.write(set('/a', LARGE));
+  const asked = [];
+  for (let seq = 1; seq <= 20; seq++) {
+    if (seq === 10) client.attachment.identify(['ip:10.0.0.1', 'digest:ann:x']);
+    asked.push(`${client.write(set('/b', 'z'.repeat(100_000)), seq)} set`);
+  }
+  solo.pass(1_000);
+  expect(client.take().filter((each) => /^\d/.test(each))).toEqual(asked);
+});

@@ -1,0 +1,39 @@
+/** Fetching the state of another member: how far it has come. */
+import { expect, test } from 'vitest';
+import { encodeCheckpointMeta, encodeRows } from '../../../src/codec/checkpoint.js';
+import { Installer, type InstallerOptions } from '../../../src/server/replica/recovery.js';
+import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
+import type { CheckpointChunk } from '../../../src/transport/transport.js';
+import { RollcallError } from '../../../src/types/errors.js';
+import { asIndex, asTerm } from '../../../src/types/ids.js';
+import { memberId } from '../../support/contract/transport.js';
+
+const SNAPSHOT = {
+  index: asIndex(9),
+  term: asTerm(2),
+  configuration: { voters: [], learners: [] },
+};
+const META = { snapshot: SNAPSHOT, digest: '', time: 0, formatVersion: 1 };
+
+test('tells how many bytes of the state have come', async () => {
+  const rows = encodeRows([[Uint8Array.of(1), new Uint8Array(1_000)]]);
+  const seen: number[] = [];
+  async function* fetchCheckpoint(): AsyncGenerator<CheckpointChunk> {
+    yield { meta: encodeCheckpointMeta(META), rows, done: false };
+    seen.push(installer.receivedBytes);
+    yield { rows, done: false };
+    seen.push(installer.receivedBytes);
+    throw new RollcallError('CORRUPT', 'enough seen');
+  }
+  const install = { add: async () => {}, abort: async () => {} };
+  const installer = new Installer({
+    transport: { fetchCheckpoint },
+    store: { beginInstall: async () => install },
+    tuning: DEFAULT_TUNING,
+    clock: { every: () => () => {} },
+  } as unknown as InstallerOptions);
+  expect(installer.receivedBytes).toBe(0);
+  const order = { from: memberId('b'), snapshot: SNAPSHOT };
+  await expect(installer.install(order)).rejects.toThrow('enough seen');
+  expect(seen).toEqual([rows.length, 2 * rows.length]);
+});

@@ -1,0 +1,48 @@
+/** Goal: a scrape of a full roll counts every instance and holds up nothing else that the member has to do. */
+import { expect, test } from 'vitest';
+import { countInstances } from '../../../src/server/metrics/reading.js';
+import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../../../src/types/limits.js';
+import { bytes, Driver, register } from '../../support/tree/driver.js';
+
+const OTHERS = 20;
+const MANY = 2 * INSTANCES_COUNTED_AT_ONCE_MAX + 7;
+
+test('instances are counted by service and state, a piece at a time', async () => {
+  const driver = new Driver();
+  driver.isChecking = false;
+  for (let i = 0; i < MANY; i++) driver.apply(register('web', `${i}`, { isStatic: true }));
+  for (let i = 0; i < OTHERS; i++) driver.apply(register(`s${i}`, 'a', { isStatic: true }));
+  let pauses = 0;
+  const pause = async () => void pauses++;
+  const { instances } = await countInstances(() => driver.tree, pause);
+  expect(instances).toHaveLength(1 + OTHERS);
+  expect(instances).toContainEqual({ service: 'web', state: 'UP', count: MANY });
+  expect(pauses).toBeGreaterThanOrEqual(2);
+});
+
+test('a service that is to have instances is counted wherever its name stands, also with none', async () => {
+  const driver = new Driver();
+  driver.isChecking = false;
+  for (let i = 0; i < 300; i++) driver.apply(register(`s${i}`, 'a', { isStatic: true }));
+  driver.apply(register('web', 'a', { isStatic: true }));
+  for (const [service, expected] of [
+    ['web', '10'],
+    ['none', '3'],
+  ] as const) {
+    const data = bytes(JSON.stringify({ fields: { expected } }));
+    driver.apply({ kind: 'setSettings', service, data, version: -1, who: '', why: '' });
+  }
+  const { expectations } = await countInstances(
+    () => driver.tree,
+    async () => {},
+  );
+  expect(expectations).toEqual([
+    { service: 'none', expected: 3, up: 0 },
+    { service: 'web', expected: 10, up: 1 },
+  ]);
+  const { services } = driver.tree.services({ limit: 1000 });
+  expect(services.filter(({ expected }) => expected > 0)).toEqual([
+    { name: 'none', count: 0, expected: 3 },
+    { name: 'web', count: 1, expected: 10 },
+  ]);
+});

@@ -1,0 +1,56 @@
+import { expect, test } from 'vitest';
+import { KeptLog } from '../../../src/server/replica/checkpointer.js';
+import { asIndex, asTerm } from '../../../src/types/ids.js';
+import type { SnapshotMeta } from '../../../src/types/log.js';
+
+const KEPT_BYTES = 1_000;
+
+function setting() {
+  const log = { writtenBytes: 0 };
+  const metaAt = (index: number) => ({ index: asIndex(index), term: asTerm(1) }) as SnapshotMeta;
+  const kept = new KeptLog(log, KEPT_BYTES, metaAt(0));
+  /** A checkpoint at that index, `bytes` after the one before. */
+  const take = (index: number, bytes: number): void => {
+    log.writtenBytes += bytes;
+    kept.taken(kept.mark(metaAt(index)));
+  };
+  const point = (indexMax = Number.POSITIVE_INFINITY) => kept.takeTrimPoint(indexMax)?.index;
+  return { log, kept, take, point, metaAt };
+}
+
+test('the log reaches back as far as was asked for, however often checkpoints are taken', () => {
+  const { take, point } = setting();
+  for (let i = 1; i <= 9; i++) take(i, 100);
+  expect(point()).toBe(undefined);
+  take(10, 100);
+  expect(point()).toBe(0);
+  for (let i = 11; i <= 15; i++) take(i, 200);
+  expect(point()).toBe(10);
+});
+
+test('a quiet member with a checkpoint every moment remembers few of them', () => {
+  const { take, point } = setting();
+  for (let i = 1; i <= 1_000; i++) take(i, 1);
+  expect(point()).toBe(0);
+  take(1_001, 400);
+  // Those an eighth of what is kept apart count.
+  expect(point()).toBe(375);
+});
+
+test('what is being fetched holds the log', () => {
+  const { take, point } = setting();
+  for (const index of [1, 2, 3, 4]) take(index, KEPT_BYTES);
+  expect(point(2)).toBe(2);
+  expect(point(2)).toBe(undefined);
+  expect(point()).toBe(3);
+});
+
+test('another state begins a log of its own', () => {
+  const { kept, log, take, point, metaAt } = setting();
+  take(1, KEPT_BYTES);
+  log.writtenBytes += 300;
+  kept.restart(metaAt(50));
+  expect(kept.bytesSinceLast).toBe(0);
+  take(51, KEPT_BYTES);
+  expect(point()).toBe(50);
+});

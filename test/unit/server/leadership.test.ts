@@ -1,0 +1,20 @@
+/** Goal: a leader that is not fit to lead is soon rid of it. Method: three members in virtual time. */
+import { expect, test } from 'vitest';
+import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
+import { Trio } from './trio.js';
+
+const OFFER_MS = DEFAULT_TUNING.electionTicksMin * DEFAULT_TUNING.raftTickMs;
+
+test('a leader whose disk stalls offers the lead once, even if it is well for a moment meanwhile', () => {
+  const trio = new Trio();
+  const { leader, followers } = trio;
+  for (const follower of followers) trio.deaf.add(trio.idOf(follower));
+  leader.parts.leadership.diskIs('sick');
+  trio.pass(100);
+  expect(leader.raft.isTransferring).toBe(true);
+  leader.parts.leadership.diskIs('ok');
+  leader.parts.leadership.diskIs('sick');
+  trio.pass(OFFER_MS);
+  expect(leader.raft.isTransferring).toBe(false);
+  expect(leader.raft.role).not.toBe('leader');
+});

@@ -1,0 +1,26 @@
+/** Whom a member looks for, and where, while a newcomer stands in the place of the dead member that it replaces. */
+import { expect, test } from 'vitest';
+import { Peers } from '../../../src/server/peers.js';
+import { asIndex, asMemberId, asTerm } from '../../../src/types/ids.js';
+
+const member = (id: string, peerAddress: string) => ({ id: asMemberId(id), name: id, peerAddress });
+const [r1, dead, r3] = [member('r1', 'one:1'), member('dead', 'two:1'), member('r3', 'three:1')];
+const newcomer = member('newcomer', 'two:1');
+
+function linkedAt(self: typeof r1, learners: readonly (typeof r1)[]): string[] {
+  const configuration = { voters: [r1, dead, r3], learners };
+  const known = { configuration, settledConfiguration: configuration, leader: undefined };
+  const rest = { term: asTerm(1), commitIndex: asIndex(1), followers: [] };
+  const peers = new Peers(self.id, { ...known, ...rest }, () => self.peerAddress);
+  return peers.takeLinked()!.map(({ name }) => name);
+}
+
+test('a newcomer does not look for its predecessor at its own address, where it would meet itself', () => {
+  expect(linkedAt(newcomer, [])).toEqual(['r1', 'r3']);
+  expect(linkedAt(newcomer, [newcomer])).toEqual(['r1', 'r3']);
+});
+
+test('others look for the newcomer there, not for the dead one as well', () => {
+  expect(linkedAt(r1, [])).toEqual(['dead', 'r3']);
+  expect(linkedAt(r1, [newcomer])).toEqual(['r3', 'newcomer']);
+});

@@ -1,0 +1,103 @@
+/** Goal: the leader takes nobody for dead whom it could not have heard. Method: its part alone, under a clock by hand. */
+import { expect, test } from 'vitest';
+import { type ChangesPorts, MemberChanges } from '../../../src/server/membership/changes.js';
+import { asMemberId } from '../../../src/types/ids.js';
+import type { Configuration, ConfiguredMember } from '../../../src/types/log.js';
+import type { MembershipRequest } from '../../../src/types/membership.js';
+import type { MembershipReply } from '../../../src/types/peer.js';
+
+const member = (name: string, id = name): ConfiguredMember => ({
+  id: asMemberId(id),
+  name,
+  peerAddress: `${id}:1`,
+});
+const TICK_MS = 100;
+const SILENT_MS = 5_000;
+
+function create() {
+  const configuration: Configuration = {
+    voters: [member('r1'), member('r2'), member('r3')],
+    learners: [member('r2', 'successor')],
+    barred: ['r4'],
+  };
+  const proposed: Configuration[] = [];
+  const answers: (string | undefined)[] = [];
+  const clock = { nowMs: 0 };
+  const role = { isLeader: true };
+  const heardAtMs = new Map<string, number>();
+  const raft = { configuration, configurationIndex: 1, commitIndex: 1 };
+  const ports = {
+    raft: {
+      get isReady() {
+        return role.isLeader;
+      },
+      ...{ ...raft, followers: [], hasCaughtUp: () => true },
+      proposeConfiguration: (next: Configuration) => void proposed.push(next),
+    },
+    peers: {
+      isReachable: (id: string) => clock.nowMs - heardAtMs.get(id)! < 2_000,
+      heardAtMs: (id: string) => heardAtMs.get(id),
+      addressOf: () => undefined,
+    },
+    state: {},
+    clock: { nowMs: () => clock.nowMs, wallMs: () => 0 },
+    status: () => ({ name: 'r1', peerAddress: 'r1:1' }),
+    outgoing: {
+      send: (_to: string, { answer }: MembershipReply) => void answers.push(answer.code),
+    },
+  } as unknown as ChangesPorts;
+  const changes = new MemberChanges(member('r1').id, ports, { silentMs: SILENT_MS });
+  const pass = (ms: number, speaking: readonly string[]): void => {
+    for (const untilMs = clock.nowMs + ms; clock.nowMs < untilMs; ) {
+      clock.nowMs += TICK_MS;
+      for (const id of speaking) heardAtMs.set(id, clock.nowMs);
+      changes.tick(clock.nowMs);
+    }
+  };
+  const ask = (request: MembershipRequest): string | undefined => {
+    changes.take(member('r1').id, { type: 'membership', number: 1, request });
+    return answers.pop();
+  };
+  return { proposed, clock, role, pass, ask };
+}
+
+test('a voter that is silent for long enough makes room for its successor', () => {
+  const { proposed, pass } = create();
+  pass(SILENT_MS - TICK_MS, ['r3', 'successor']);
+  expect(proposed).toEqual([]);
+  pass(TICK_MS, ['r3', 'successor']);
+  expect(proposed[0]?.voters.map(({ id }) => id)).toEqual(['r1', 'r3']);
+  expect(proposed[0]?.act).toMatchObject({ action: 'memberRemove', who: 'as member:r1' });
+});
+
+test('one that lives does not, though this process stood still and hears the others first', () => {
+  const { proposed, clock, pass } = create();
+  pass(SILENT_MS, ['r2', 'r3', 'successor']);
+  clock.nowMs += 2 * SILENT_MS;
+  pass(SILENT_MS / 2, ['r3', 'successor']);
+  pass(SILENT_MS, ['r2', 'r3', 'successor']);
+  expect(proposed).toEqual([]);
+});
+
+test('nor one that the leader before could hear, and this one could not', () => {
+  const { proposed, role, pass } = create();
+  role.isLeader = false;
+  pass(2 * SILENT_MS, ['r3', 'successor']);
+  role.isLeader = true;
+  pass(SILENT_MS / 2, ['r3', 'successor']);
+  pass(SILENT_MS, ['r2', 'r3', 'successor']);
+  expect(proposed).toEqual([]);
+});
+
+test('a removed name is let in again while its newcomer also asks members that are dead', () => {
+  const { pass, ask } = create();
+  const by = { who: 'ada', why: '' };
+  const add = { action: 'add', name: 'r4', isDryRun: true, by } as const;
+  expect(ask(add)).toBe('INVALID_ARGUMENT');
+  expect(ask({ action: 'join', member: member('r4'), by })).toBe('DENIED');
+  // It waits three seconds for each of them.
+  pass(6_500, ['r2', 'r3']);
+  expect(ask(add)).toBeUndefined();
+  pass(60_000, ['r2', 'r3']);
+  expect(ask(add)).toBe('INVALID_ARGUMENT');
+});

@@ -1,0 +1,218 @@
+/** What the leader decides about the members, case by case. */
+import { expect, test } from 'vitest';
+import {
+  type Cluster,
+  planAct,
+  planJoin,
+  planOwn,
+  planVoters,
+} from '../../../src/server/membership/plan.js';
+import { asMemberId } from '../../../src/types/ids.js';
+import { LEARNERS_MAX } from '../../../src/types/limits.js';
+import type { Configuration, ConfiguredMember } from '../../../src/types/log.js';
+import { mentioning } from '../../support/errors.js';
+
+const member = (name: string, life = 1): ConfiguredMember => ({
+  id: asMemberId(`${name}-${life}`),
+  name,
+  peerAddress: `${name}:1`,
+});
+const members = (...names: string[]) => names.map((name) => member(name));
+
+interface Given extends Partial<Configuration> {
+  readonly dead?: readonly string[];
+  readonly behind?: readonly string[];
+}
+
+/** As r1 sees it; `dead` and `behind` are ids. */
+function cluster({ dead = [], behind = [], ...configuration }: Given): Cluster {
+  return {
+    self: member('r1').id,
+    configuration: { voters: [], learners: [], ...configuration },
+    isCommitted: true,
+    isAwake: (id) => !dead.includes(id),
+    isSilent: (id) => dead.includes(id),
+    hasCaughtUp: (id) => !behind.includes(id),
+    addressOf: () => undefined,
+    lagOf: () => 7,
+    newcomer: () => undefined,
+  };
+}
+
+/** The voters after the leader's own next step; undefined: it takes none. */
+function nextVoters(given: Given): string[] | undefined {
+  const plan = planOwn(cluster(given));
+  return plan?.type === 'change' ? plan.next.voters.map(({ id }) => id) : undefined;
+}
+
+const textOf = (plan: { readonly text: string }) => plan.text;
+
+test('a single voter waits for two newcomers, who then vote one after the other', () => {
+  const voters = members('r1');
+  expect(nextVoters({ voters, learners: members('r2') })).toBeUndefined();
+  const learners = members('r2', 'r3');
+  expect(nextVoters({ voters, learners, behind: ['r3-1'] })).toBeUndefined();
+  expect(nextVoters({ voters, learners })).toEqual(['r1-1', 'r2-1']);
+  const half = { voters: members('r1', 'r2'), learners: members('r3') };
+  expect(nextVoters(half)).toEqual(['r1-1', 'r2-1', 'r3-1']);
+});
+
+test('in a whole cluster a newcomer stays a learner, and is settled', () => {
+  const given = { voters: members('r1', 'r2', 'r3'), learners: members('r4') };
+  expect(nextVoters(given)).toBeUndefined();
+  expect(planJoin(cluster(given), member('r4'))).toMatchObject({ isSettled: true });
+});
+
+test('a dead voter goes when its successor has caught up, and only then', () => {
+  const given = { voters: members('r1', 'r2', 'r3'), learners: [member('r2', 2)] };
+  expect(nextVoters(given)).toBeUndefined();
+  expect(nextVoters({ ...given, dead: ['r2-1'], behind: ['r2-2'] })).toBeUndefined();
+  const waiting = planJoin(cluster(given), member('r2', 2));
+  expect(waiting).toMatchObject({ isSettled: false });
+  expect(textOf(waiting)).toMatchInlineSnapshot(
+    `"r2 has caught up, and votes once the former r2 has been silent for long enough"`,
+  );
+  const plan = planOwn(cluster({ ...given, dead: ['r2-1'] }));
+  expect(plan).toMatchObject({ next: { voters: members('r1', 'r3'), removed: ['r2-1'] } });
+  const removed = { voters: members('r1', 'r3'), learners: [member('r2', 2)] };
+  expect(nextVoters(removed)).toEqual(['r1-1', 'r3-1', 'r2-2']);
+});
+
+test('a name or an address that somebody has is refused, and so is who was removed', () => {
+  const given = { voters: members('r1', 'r2', 'r3'), removed: [member('r9').id], barred: ['r8'] };
+  const join = (newcomer: ConfiguredMember) => planJoin(cluster(given), newcomer);
+  expect(join(member('r2', 2))).toMatchObject({ type: 'refused', code: 'ID_IN_USE' });
+  const there = { ...member('r4'), peerAddress: 'r2:1' };
+  expect(join(there)).toMatchObject({ type: 'refused', code: 'ID_IN_USE' });
+  expect(join(member('r9'))).toMatchObject({ type: 'refused', code: 'REMOVED' });
+  expect(join(member('r8'))).toMatchObject({ type: 'refused', code: 'DENIED' });
+});
+
+test('nobody is told to remove a member that works, for the sake of an address where it no longer is', () => {
+  const given = { voters: members('r1', 'r2', 'r3') };
+  const there = { ...member('r4'), peerAddress: 'r2:1' };
+  const join = (dead: readonly string[]) => planJoin(cluster({ ...given, dead }), there);
+  expect(textOf(join([]))).toMatchInlineSnapshot(
+    `"r2:1 is the address at which the others expect r2, which works: take another"`,
+  );
+  expect(textOf(join(['r2-1']))).toMatchInlineSnapshot(
+    `"r2:1 is the address of r2, which is silent: take another, or remove r2 if it is gone for good"`,
+  );
+});
+
+test('a removal that may not come to hold is told to nobody', () => {
+  const given = { voters: members('r1', 'r2', 'r3'), removed: [member('r9').id] };
+  const open = { ...cluster(given), isCommitted: false };
+  expect(planJoin(open, member('r9'))).toMatchObject({ type: 'refused', code: 'BEHIND' });
+});
+
+test('newcomers without end, as of a process that loses its disk at each start, find a bound', () => {
+  const names = Array.from({ length: LEARNERS_MAX }, (_, i) => `pod-${i}`);
+  const given = { voters: members('r1', 'r2', 'r3'), learners: members(...names) };
+  expect(planJoin(cluster(given), member('late'))).toMatchObject({ code: 'OVERLOADED' });
+  expect(
+    planJoin(cluster({ ...given, dead: ['pod-7-1', 'pod-9-1'] }), member('late')),
+  ).toMatchObject({
+    text: mentioning('pod-7'),
+    next: { removed: ['pod-7-1'] },
+  });
+});
+
+test('who adds a member that is there is told how a lost disk is replaced', () => {
+  const given = cluster({ voters: members('r1', 'r2', 'r3'), dead: ['r2-1'] });
+  expect(planAct(given, 'add', 'r2')).toMatchObject({
+    code: 'ID_IN_USE',
+    text: mentioning('--join r1:1'),
+  });
+});
+
+test('a newcomer that the log does not reach back to hears of the state, not of a number', () => {
+  const learning = { voters: members('r1', 'r2', 'r3'), learners: members('r4'), behind: ['r4-1'] };
+  const far = { ...cluster(learning), lagOf: () => undefined };
+  expect(textOf(planJoin(far, member('r4')))).toMatchInlineSnapshot(
+    `"r4 is catching up: it is fetching the state"`,
+  );
+  expect(textOf(planJoin(cluster(learning), member('r4')))).toMatchInlineSnapshot(
+    `"r4 is catching up: 7 entries to go"`,
+  );
+});
+
+test('a learner that lags does not vote, nor lead; an unknown name is told with those there are', () => {
+  const given = { voters: members('r1', 'r2', 'r3'), learners: members('r4') };
+  const lagging = cluster({ ...given, behind: ['r4-1'] });
+  expect(planAct(lagging, 'promote', 'r4')).toMatchObject({ code: 'BEHIND' });
+  expect(planAct(lagging, 'lead', 'r4')).toMatchObject({ code: 'INVALID_ARGUMENT' });
+  expect(planAct(lagging, 'remove', 'r7')).toMatchObject({
+    text: mentioning('r7', 'r1, r2, r3, r4'),
+  });
+  expect(planAct(cluster({ voters: members('r1') }), 'remove', 'r1')).toMatchObject({
+    code: 'QUORUM_AT_RISK',
+  });
+});
+
+test('a replacement that never comes does not keep a member from being removed', () => {
+  const given = { voters: members('r1', 'r2', 'r3'), learners: [member('r2', 2)] };
+  const remove = (dead: string[]) => planAct(cluster({ ...given, dead }), 'remove', 'r2');
+  expect(remove(['r2-1'])).toMatchObject({ type: 'refused', code: 'BEHIND' });
+  const plan = remove(['r2-1', 'r2-2']);
+  expect(textOf(plan)).toMatchInlineSnapshot(
+    `"the newcomer r2, which is silent, is removed; the voter r2 stays: the same command removes it too: 3 voters, of which 2 must agree; one more loss stops writes"`,
+  );
+  expect(plan).toMatchObject({
+    next: { voters: given.voters, learners: [], removed: ['r2-2'] },
+  });
+});
+
+test('growth goes on to the target two at a time, and who comes beyond it learns', () => {
+  const voters = members('r1', 'r2', 'r3');
+  const learners = members('r4', 'r5', 'r6', 'r7');
+  expect(nextVoters({ voters, learners: members('r4'), target: 5 })).toBeUndefined();
+  const four = nextVoters({ voters, learners, target: 5 });
+  expect(four).toEqual(['r1-1', 'r2-1', 'r3-1', 'r4-1']);
+  const rest = { learners: members('r5', 'r6', 'r7'), target: 5 };
+  expect(nextVoters({ voters: members('r1', 'r2', 'r3', 'r4'), ...rest })).toHaveLength(5);
+  const whole = { voters: members('r1', 'r2', 'r3', 'r4', 'r5'), learners: members('r6', 'r7') };
+  expect(nextVoters({ ...whole, target: 5 })).toBeUndefined();
+});
+
+test('with fewer to vote the silent learn first, then the latest, and never the leader', () => {
+  const given = { voters: members('r2', 'r3', 'r4', 'r5', 'r1'), target: 3 };
+  expect(nextVoters(given)).toEqual(['r2-1', 'r3-1', 'r4-1', 'r1-1']);
+  expect(nextVoters({ ...given, dead: ['r3-1'] })).toEqual(['r2-1', 'r4-1', 'r5-1', 'r1-1']);
+  const three = { voters: members('r2', 'r3', 'r1'), learners: members('r4', 'r5'), target: 3 };
+  expect(nextVoters(three)).toBeUndefined();
+});
+
+test('a number of voters that gains nothing is refused, and a promotion beyond it raises it', () => {
+  const given = { voters: members('r1', 'r2', 'r3'), learners: members('r4'), target: 3 };
+  for (const count of [0, 4, 9])
+    expect(planVoters(cluster(given), count)).toMatchObject({ code: 'INVALID_ARGUMENT' });
+  const plan = planVoters(cluster(given), 5);
+  expect(textOf(plan)).toMatchInlineSnapshot(
+    `"the cluster wants 5 voters: 2 more, two at a time once they have caught up; learners now: r4: 3 voters, of which 2 must agree; survives the loss of one"`,
+  );
+  expect(plan).toMatchObject({
+    next: { target: 5, act: { action: 'memberVoters', subject: '5' } },
+  });
+  expect(planAct(cluster(given), 'promote', 'r4')).toMatchObject({ next: { target: 5 } });
+});
+
+test('an eighth voter is refused, however it is asked for', () => {
+  const names = ['r1', 'r2', 'r3', 'r4', 'r5', 'r6', 'r7'];
+  const given = { voters: members(...names), learners: members('r8', 'r9') };
+  expect(nextVoters(given)).toBeUndefined();
+  expect(planAct(cluster(given), 'promote', 'r8')).toMatchObject({ code: 'INVALID_ARGUMENT' });
+});
+
+test('who says another address is looked for there, unless somebody else has it', () => {
+  const given = cluster({ voters: members('r1', 'r2', 'r3') });
+  const saying = (address: string): Cluster => ({
+    ...given,
+    addressOf: (id) => (id === 'r2-1' ? address : undefined),
+  });
+  expect(planOwn(saying('elsewhere:1'))).toMatchObject({
+    next: { voters: [{}, { name: 'r2', peerAddress: 'elsewhere:1' }, {}] },
+  });
+  expect(planOwn(saying('r2:1'))).toBeUndefined();
+  expect(planOwn(saying('r3:1'))).toBeUndefined();
+});

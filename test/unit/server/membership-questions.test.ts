@@ -1,0 +1,64 @@
+/** Goal: what somebody asks about the members costs nobody a link or a process. Method: the questions alone. */
+import { expect, test } from 'vitest';
+import { MemberQuestions, type QuestionsPorts } from '../../../src/server/membership/changes.js';
+import { Peers } from '../../../src/server/peers.js';
+import { asMemberId } from '../../../src/types/ids.js';
+import { done, type MembershipAnswer, type MembershipRequest } from '../../../src/types/membership.js';
+
+const long = 'x'.repeat(600);
+const self = { self: asMemberId('r2'), boot: 1 };
+const by = { who: 'ada', why: '' };
+const join = (changed: object): MembershipRequest => ({
+  action: 'join',
+  by,
+  member: { id: asMemberId('r4'), name: 'r4', peerAddress: 'r4:1', ...changed },
+});
+
+test.each<[string, MembershipRequest, boolean]>([
+  ['a newcomer', join({}), true],
+  ['a newcomer with a long name', join({ name: long }), false],
+  ['a newcomer with a long id', join({ id: long }), false],
+  ['a newcomer with a long address', join({ peerAddress: `${long}:1` }), false],
+  ['an act', { action: 'remove', name: 'r4', isDryRun: false, by }, true],
+  ['an act on a long name', { action: 'remove', name: long, isDryRun: false, by }, false],
+])('%s reaches the leader: only if it can read it', (_what, request, isSent) => {
+  const sent: unknown[] = [];
+  const codes: (string | undefined)[] = [];
+  const ports = {
+    raft: { leader: asMemberId('r1') },
+    peers: { knownVersion: () => 99, statuses: new Map([['r1', {}]]) },
+    clock: { nowMs: () => 0 },
+    outgoing: { send: (_to: string, message: unknown) => void sent.push(message) },
+  } as unknown as QuestionsPorts;
+  new MemberQuestions(self, ports).ask(request, 0, ({ code }) => codes.push(code));
+  expect([sent.length, codes]).toEqual(isSent ? [1, []] : [0, ['INVALID_ARGUMENT']]);
+});
+
+test('a leader that has just been found is not taken for one of an older build', () => {
+  const raft = { leader: asMemberId('r1'), configuration: { voters: [], learners: [] } };
+  const peers = new Peers(asMemberId('r2'), raft as never, () => 'r2:1');
+  const ports = { raft, peers, clock: { nowMs: () => 0 } } as unknown as QuestionsPorts;
+  const codes: (string | undefined)[] = [];
+  new MemberQuestions(self, ports).ask(join({}), 0, ({ code }) => codes.push(code));
+  expect(codes).toEqual(['BEHIND']);
+});
+
+/** A newcomer asked a member that had just started again, was told "r3 leads", and took itself for a voter. */
+test('an answer to the questions of an earlier life is none to those of this one', () => {
+  const numbers: number[] = [];
+  const ports = {
+    raft: { leader: asMemberId('r1') },
+    peers: { statuses: new Map([['r1', {}]]) },
+    clock: { nowMs: () => 0 },
+    outgoing: { send: (_to: string, { number }: { number: number }) => void numbers.push(number) },
+  } as unknown as QuestionsPorts;
+  const told: MembershipAnswer[] = [];
+  new MemberQuestions(self, ports).ask(join({}), 0, () => {});
+  const questions = new MemberQuestions({ ...self, boot: self.boot + 1 }, ports);
+  questions.ask(join({}), 0, (answer) => told.push(answer));
+  const [former, own] = numbers as [number, number];
+  questions.answered({ type: 'membershipAnswer', number: former, answer: done('r3 leads') });
+  expect(told).toEqual([]);
+  questions.answered({ type: 'membershipAnswer', number: own, answer: done('r4 learns') });
+  expect(told).toEqual([done('r4 learns')]);
+});

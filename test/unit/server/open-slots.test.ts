@@ -1,0 +1,34 @@
+/** The list of open requests against a plain array. */
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { OpenSlots } from '../../../src/server/clients/reads.js';
+import { loneConnection } from './support.js';
+
+it('holds what was added and not deleted, in order, also while somebody goes through it', () => {
+  const acts = fc.array(
+    fc.record({ act: fc.constantFrom('add', 'add', 'delete', 'sweep'), at: fc.nat() }),
+  );
+  fc.assert(
+    fc.property(acts, (steps) => {
+      const { connection } = loneConnection();
+      const list = new OpenSlots();
+      const slots = Array.from({ length: steps.length }, (_, i) => connection.open(i, 0));
+      let twin: typeof slots = [];
+      for (const { act, at } of steps) {
+        const one = slots[at % slots.length]!;
+        if (act === 'add' && !twin.includes(one)) {
+          list.add(one);
+          twin.push(one);
+        } else if (act === 'delete') {
+          list.delete(one);
+          twin = twin.filter((other) => other !== one);
+        } else if (act === 'sweep') {
+          for (const slot of list) if (slot.id % 2 === at % 2) list.delete(slot);
+          twin = twin.filter((slot) => slot.id % 2 !== at % 2);
+        }
+        expect([...list]).toEqual(twin);
+        expect(list.size).toBe(twin.length);
+      }
+    }),
+  );
+});

@@ -1,0 +1,16 @@
+/** A leader that is removed answers whoever asked for it, also the one to whom it hands over. */
+import { expect, test } from 'vitest';
+import type { MembershipAnswer } from '../../../src/types/membership.js';
+import { Trio } from './trio.js';
+
+test.each([0, 1])('follower %i hears that the leader was removed, as it had asked', (i) => {
+  const trio = new Trio();
+  const { leader } = trio;
+  const { name } = leader.status();
+  const answers: MembershipAnswer[] = [];
+  const request = { action: 'remove', name, isDryRun: false } as const;
+  trio.followers[i]!.parts.memberQuestions.ask(request, 0, (answer) => answers.push(answer));
+  trio.pass(1_000);
+  expect(answers).toEqual([expect.objectContaining({ code: undefined })]);
+  expect(trio.leader).not.toBe(leader);
+});

@@ -1,0 +1,10 @@
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { writeOwnerToken } from '../../../src/server/folder.js';
+
+test('a member serves without the token of its directory where that cannot be written', async () => {
+  const logged: object[] = [];
+  const logger = { warn: (fields: object) => void logged.push(fields) };
+  expect(await writeOwnerToken(join('/proc', 'nowhere'), logger)).toBeUndefined();
+  expect(logged).toMatchObject([{ event: 'owner.unwritten' }]);
+});

@@ -1,0 +1,298 @@
+/** Every question about the state, its pages, and what it answers when there is nothing. */
+import { describe, expect, it } from 'vitest';
+import { evaluate } from '../../../src/server/clients/queries.js';
+import type { Answer, Query } from '../../../src/server/query.js';
+import {
+  NODE_DATA_BYTES_MAX,
+  PAGE_NODES_MAX,
+  POINT_READS_MAX,
+  WHOLE_ANSWER_BYTES_MAX,
+} from '../../../src/types/limits.js';
+import { textsOf } from '../../support/names.js';
+import { bytes, create, Driver, register, remove, set, setQuota } from '../../support/tree/driver.js';
+import { openGate } from './open-gate.js';
+import { rev, Solo, sid } from './support.js';
+import { Setting } from './watch-setting.js';
+
+const nobody = {
+  identities: [],
+  session: sid(0),
+  root: '/',
+  watches: { subscribersOf: () => 0 },
+  counts: {
+    of: () => ({ up: 0, starting: 0, draining: 0, down: 0, suspect: 0, since: 0 }),
+  },
+  gate: openGate(),
+};
+
+function begin() {
+  const driver = new Driver();
+  driver.isChecking = false;
+  const ask = <T extends Answer['type']>(query: Query) =>
+    evaluate(driver.tree, query, nobody) as Answer & { readonly type: T };
+  return { driver, ask };
+}
+
+describe('a list of nodes', () => {
+  it('of a place that is not there says so; of one without children is empty', () => {
+    const { driver, ask } = begin();
+    driver.apply(create('/a'));
+    const page = { after: '', limit: 0, withData: false } as const;
+    for (const type of ['list', 'subtree'] as const)
+      expect(ask({ type, path: '/none', ...page })).toMatchObject({ nodes: undefined });
+    expect(ask({ type: 'list', path: '/a', ...page })).toMatchObject({ nodes: [], more: false });
+    expect(ask({ type: 'acl', path: '/none' })).toEqual({ type: 'acl', found: undefined });
+  });
+
+  it('of a subtree comes in pages, parents first, without data unless it is wanted', () => {
+    const { driver, ask } = begin();
+    for (const path of ['/a', '/a/b', '/a/b/c', '/a/d'])
+      driver.apply(create(path, { data: new Uint8Array(3) }));
+    const seen: string[] = [];
+    for (let after = ''; ; ) {
+      const query = { type: 'subtree', path: '/a', after, limit: 2, withData: false } as const;
+      const { nodes, more } = ask<'nodes'>(query);
+      for (const { path, data } of nodes!) {
+        seen.push(path);
+        expect(data).toHaveLength(0);
+      }
+      if (!more) break;
+      after = seen.at(-1)!;
+    }
+    expect(seen).toEqual(['/a', '/a/b', '/a/b/c', '/a/d']);
+  });
+
+  it('of instances comes in the order of joining, behind a place in it', () => {
+    const { driver, ask } = begin();
+    const ids = ['c', 'a', 'b', 'e', 'd'];
+    for (const id of ids) driver.apply(register('web', id, { isStatic: true }));
+    const query = { type: 'instances', service: 'web', limit: 2 } as const;
+    const seen: string[] = [];
+    for (let after: { createRevision: never; ordinal: number } | undefined; ; ) {
+      const { nodes, more } = ask<'nodes'>({ ...query, after });
+      seen.push(...nodes!.map(({ path }) => path.slice('/services/web/'.length)));
+      if (!more) break;
+      const { createRevision, ordinal } = nodes!.at(-1)!.stat;
+      after = { createRevision: createRevision as never, ordinal };
+    }
+    expect(seen).toEqual(ids);
+    expect(ask({ ...query, service: 'none', after: undefined })).toMatchObject({ nodes: [] });
+  });
+
+  it('never has more than a page, whatever is asked for', () => {
+    const { driver, ask } = begin();
+    for (let i = 0; i <= PAGE_NODES_MAX; i++) driver.apply(create(`/${i}`));
+    for (const limit of [0, -1, 1e9]) {
+      const query = { type: 'list', path: '/', after: '', limit, withData: true } as const;
+      const { nodes, more } = ask<'nodes'>(query);
+      expect([nodes!.length, more]).toEqual([PAGE_NODES_MAX, true]);
+    }
+  });
+});
+
+describe('what is asked of several places at once', () => {
+  it('is answered at one revision, each as if alone', () => {
+    const { driver, ask } = begin();
+    driver.apply(create('/a', { data: new Uint8Array(3) }));
+    driver.apply(create('/a/y'));
+    driver.apply(create('/a/x'));
+    const all = [
+      { type: 'get', path: '/a' },
+      { type: 'names', path: '/a' },
+      { type: 'stat', path: '/none' },
+      { type: 'names', path: '/none' },
+    ] as const;
+    const { answers, isTooLarge } = ask<'several'>({ type: 'several', queries: all });
+    expect(answers).toEqual(all.map((query) => ask(query)));
+    const stat = { childCount: 2, dataLength: 3 };
+    const [, names, , absent] = answers as readonly Extract<Answer, { type: 'names' }>[];
+    expect(answers).toMatchObject([{ node: { stat } }, { stat }, {}, { stat: undefined }]);
+    expect([textsOf(names!.names), textsOf(absent!.names)]).toEqual([['x', 'y'], []]);
+    expect(isTooLarge).toBe(false);
+  });
+
+  it('is left out when it is more than one answer holds', () => {
+    const { driver, ask } = begin();
+    driver.apply(create('/a', { data: new Uint8Array(NODE_DATA_BYTES_MAX / 2) }));
+    const get = { type: 'get', path: '/a' } as const;
+    expect(ask({ type: 'several', queries: [get] })).toMatchObject({ answers: [{}] });
+    const count = WHOLE_ANSWER_BYTES_MAX / (NODE_DATA_BYTES_MAX / 2) + 1;
+    const often = ask({ type: 'several', queries: Array.from({ length: count }, () => get) });
+    expect(often).toEqual({ type: 'several', answers: [], isTooLarge: true });
+    const stats = Array.from({ length: 100 }, () => ({ type: 'stat', path: '/a' }) as const);
+    expect(ask<'several'>({ type: 'several', queries: stats }).answers).toHaveLength(100);
+  });
+
+  it('is refused when it is too many', () => {
+    const solo = Solo.led();
+    const client = solo.connect();
+    const request = { type: 'read', timeoutMs: 0, consistency: 'session', floor: rev(0) } as const;
+    const queries = Array.from(
+      { length: POINT_READS_MAX },
+      () => ({ type: 'stat', path: '/' }) as const,
+    );
+    client.submit({ ...request, id: 1, query: { type: 'several', queries } });
+    client.submit({
+      ...request,
+      id: 2,
+      query: { type: 'several', queries: [...queries, queries[0]!] },
+    });
+    solo.turn();
+    expect(client.take()).toEqual(['1 absent', '2 TOO_LARGE']);
+  });
+});
+
+describe('the own nodes of a session', () => {
+  it('are told by the beginnings of their paths, and no others', () => {
+    const { driver } = begin();
+    const [own, other] = [driver.open(), driver.open()];
+    driver.apply(create('/a'));
+    for (const [session, path] of [
+      [own, '/a/x'],
+      [own, '/ab'],
+      [own, '/b'],
+      [other, '/a/y'],
+    ] as const)
+      driver.apply(create(path, { nodeKind: 'ephemeral' }), { session, epoch: 1 });
+    const ask = (prefix: string, session = own) => {
+      const answer = evaluate(driver.tree, { type: 'owned', prefix }, { ...nobody, session });
+      if (answer.type !== 'owned') throw new Error(answer.type);
+      return [...answer.paths].sort();
+    };
+    expect(ask('')).toEqual(['/a/x', '/ab', '/b']);
+    expect(ask('/a')).toEqual(['/a/x', '/ab']);
+    expect(ask('/a/')).toEqual(['/a/x']);
+    expect(ask('/', other)).toEqual(['/a/y']);
+    expect(ask('/', sid(0))).toEqual([]);
+  });
+});
+
+describe('a service', () => {
+  it('is shown with its settings, its instances and its subscribers', () => {
+    const { driver } = begin();
+    driver.apply(register('web', 'a', { isStatic: true }));
+    const data = new TextEncoder().encode('{"policy":"p2c","minimumHealthy":50}');
+    const set = { kind: 'setSettings', service: 'web', version: -1, who: 'ann', why: '' } as const;
+    const { revision } = driver.apply({ ...set, data }).applied!;
+    const asker = { ...nobody, watches: { subscribersOf: () => 7 } };
+    const query = { type: 'service', service: 'web' } as const;
+    expect(evaluate(driver.tree, query, asker)).toMatchObject({
+      service: {
+        exists: true,
+        settings: { policy: 'p2c', minimumHealthy: 50 },
+        version: 1,
+        settingsRevision: revision,
+        instances: 1,
+        subscribers: 7,
+      },
+    });
+  });
+
+  it('that is not there has no settings and nobody in it', () => {
+    expect(begin().ask({ type: 'service', service: 'none' })).toMatchObject({
+      service: { exists: false, version: 0, settingsRevision: 0, instances: 0, subscribers: 0 },
+    });
+  });
+
+  it('counts as subscribers all watches that see its instances, without a look at each', () => {
+    const setting = new Setting();
+    const { hub } = setting;
+    const readers = [
+      setting.reader('/services/web', 'children'),
+      setting.reader('/services/web', 'subtree'),
+      setting.reader('/services', 'subtree'),
+      setting.reader('/', 'subtree'),
+      // Of one node only: every registration has that of its own.
+      setting.reader('/services/web/a', 'node'),
+      setting.reader('/services/web', 'node'),
+      setting.reader('/services/other', 'children'),
+      setting.reader('/services', 'children'),
+      setting.reader('/elsewhere', 'subtree'),
+    ];
+    expect(hub.subscribersOf('web')).toBe(4);
+    expect(hub.subscribersOf('other')).toBe(3);
+    for (const reader of readers) hub.stopAll(reader.connection);
+    expect(hub.subscribersOf('web')).toBe(0);
+  });
+});
+
+describe('a list for operators', () => {
+  it('of sessions comes in pages, in the order of their opening', () => {
+    const { driver, ask } = begin();
+    const opened = [1, 2, 3].map((n) => driver.open({ label: `l${n}` }));
+    const first = ask<'sessions'>({ type: 'sessions', after: sid(0), limit: 2 });
+    expect([first.sessions.map(({ label }) => label), first.more]).toEqual([['l1', 'l2'], true]);
+    const next = ask<'sessions'>({ type: 'sessions', after: opened[1]!, limit: 2 });
+    expect([next.sessions.map(({ id }) => id), next.more]).toEqual([[opened[2]], false]);
+  });
+
+  it('of one session has the paths of its nodes, in pages; of none says so', () => {
+    const { driver, ask } = begin();
+    const session = driver.open();
+    const asking = { session, epoch: 1 };
+    ['/c', '/a', '/b'].forEach((path, i) => {
+      driver.apply(create(path, { nodeKind: 'ephemeral' }), { ...asking, seq: i + 1 });
+    });
+    const query = { type: 'session', session, limit: 2 } as const;
+    expect(ask({ ...query, after: '' })).toMatchObject({ paths: ['/a', '/b'], more: true });
+    expect(ask({ ...query, after: '/b' })).toMatchObject({ paths: ['/c'], more: false });
+    const none = { ...query, session: sid(99), after: '' };
+    expect(ask(none)).toMatchObject({ session: undefined, paths: [], more: false });
+  });
+
+  it('of acts, overrides, departures and quotas shows what was done', () => {
+    const { driver, ask } = begin();
+    driver.apply(register('web', 'a', { isStatic: true }));
+    const drain = { kind: 'setOverride', service: 'web', id: 'a', action: 'drain' } as const;
+    driver.apply({ ...drain, who: 'ann', reason: 'deploy', until: 0 });
+    const limits = { nodes: 10, bytes: 0 };
+    driver.apply({ kind: 'setQuota', path: '/services', limits, who: 'bob', why: '' });
+    driver.apply({
+      kind: 'deregister',
+      ...{ service: 'web', id: 'a', incarnation: rev(0), who: 'ann', why: 'gone' },
+    });
+    const { entries } = ask<'audit'>({
+      type: 'audit',
+      before: rev(0),
+      limit: 0,
+      withValues: false,
+    });
+    expect(entries.map(({ action }) => action)).toEqual(['deregister', 'quota', 'drain']);
+    const all = { type: 'overrides', service: '', after: '', limit: 0 } as const;
+    expect(ask<'overrides'>(all).overrides.map(({ id }) => id)).toEqual(['a']);
+    const departures = { type: 'departures', service: 'web' } as const;
+    for (const id of ['', 'a'])
+      expect(ask<'departures'>({ ...departures, id }).departures).toHaveLength(1);
+    expect(ask<'departures'>({ ...departures, id: 'b' }).departures).toEqual([]);
+    expect(ask<'quotas'>({ type: 'quotas' }).quotas.map(({ path }) => path)).toEqual(['/services']);
+  });
+  it('shows changes of values beside what operators did, in pages of any size', () => {
+    const { driver, ask } = begin();
+    for (let i = 0; i < 4; i++) {
+      driver.apply(create(`/v${i}`, { data: bytes('one') }));
+      driver.time += 10_000;
+      driver.apply(set(`/v${i}`, 'two'), { identities: ['token:ann'] });
+      if (i % 2 === 0) driver.apply(setQuota(`/v${i}`, { nodes: 9 }));
+    }
+    driver.time += 10_000;
+    const operations = ['/v0', '/v1', '/v2'].map((path) => remove(path));
+    driver.apply({ kind: 'transact', guards: [], operations });
+    const page = (before: number, limit: number) =>
+      ask<'audit'>({ type: 'audit', before: rev(before), limit, withValues: true });
+    const { entries, more } = page(0, 0);
+    expect(more).toBe(false);
+    expect(entries.map(({ action, subject }) => `${action} ${subject}`)).toEqual([
+      'delete /v0 and 2 more',
+      ...['change /v3', 'quota /v2', 'change /v2', 'change /v1', 'quota /v0', 'change /v0'],
+    ]);
+    for (const limit of [1, 2, 3, 6, 7]) {
+      const seen = [];
+      for (let found = page(0, limit); ; found = page(seen.at(-1)!.revision, limit)) {
+        expect(found.entries.length).toBeLessThanOrEqual(limit);
+        seen.push(...found.entries);
+        if (!found.more) break;
+      }
+      expect(seen).toEqual(entries);
+    }
+  });
+});

@@ -1,0 +1,24 @@
+/** Goal: the one request that took long is seen by every scraper, and forgotten after a minute or two. */
+import { expect, test } from 'vitest';
+import { RecentMax } from '../../../src/server/metrics/readable.js';
+
+const MINUTE = 60_000;
+
+test('the highest value stays for a minute at least, and for two at most', () => {
+  const max = new RecentMax(0);
+  max.note(3);
+  max.note(7);
+  max.note(5);
+  expect([max.read(10), max.read(20)]).toEqual([7, 7]);
+  expect(max.read(MINUTE)).toBe(7);
+  max.note(1);
+  expect(max.read(MINUTE + 10)).toBe(7);
+  expect(max.read(2 * MINUTE)).toBe(7);
+  expect(max.read(2 * MINUTE + 10)).toBe(1);
+});
+
+test('what nobody has read yet is not forgotten', () => {
+  const max = new RecentMax(0);
+  max.note(7);
+  expect(max.read(60 * MINUTE)).toBe(7);
+});

@@ -1,0 +1,106 @@
+/** Large changes that the rules of access refuse: what they cost the log, and what becomes of those who sent them. */
+import { expect, it } from 'vitest';
+import type { Rule } from '../../../src/types/access.js';
+import type { CommandBody } from '../../../src/types/command.js';
+import { create, set } from '../../support/tree/driver.js';
+import { Solo } from './support.js';
+import { Trio } from './trio.js';
+
+const LARGE = 'x'.repeat(500_000);
+const holder = (...roles: string[]): Rule => ({ kind: 'holder', roles });
+
+/** Rules are enforced; ann may write /a and nothing else. */
+function begin() {
+  const solo = Solo.led();
+  const admin = solo.connect({ identities: ['cert:root'] });
+  const rule = (name: string, wanted: Rule) =>
+    admin.write({ kind: 'setRule', name, rule: wanted, who: '', why: '' });
+  for (const path of ['/a', '/b']) admin.write(create(path));
+  rule('cert:root', holder('admin'));
+  rule('writer', { kind: 'role', grants: ['write /a', 'read /'] });
+  rule('cert:ann', holder('writer'));
+  rule('', { kind: 'mode', mode: 'enforce' });
+  solo.turn();
+  const ann = solo.connect({ identities: ['cert:ann'] });
+  ann.open(1);
+  solo.turn();
+  ann.take();
+  return { solo, rule, ann };
+}
+
+/** Bytes of all entries written from now on. */
+function logged(solo: Solo): () => number {
+  let bytes = 0;
+  const settle = solo.core.settle.bind(solo.core);
+  solo.core.settle = () => {
+    const effects = settle();
+    for (const { write } of effects.persists)
+      for (const run of write.runs) bytes += run.bytes.length;
+    return effects;
+  };
+  return () => bytes;
+}
+
+it('go into the log without their bodies, and keep their place among the others', () => {
+  const { solo, ann } = begin();
+  const bytes = logged(solo);
+  const asked = [ann.write(set('/b', LARGE), 1), ann.write(set('/a', 'y'), 2), ann.read('/a')];
+  solo.turn();
+  expect(ann.take()).toEqual([`${asked[0]} DENIED`, `${asked[1]} set`, `${asked[2]} there`]);
+  expect(bytes()).toBeLessThan(1_000);
+  const why = 'cert:ann lacks "write /b"';
+  expect(solo.lacks).toEqual([{ identities: ['cert:ann'], why, isRefused: true }]);
+});
+
+it('are taken when they were allowed a moment before, though this member has not applied that yet', () => {
+  const trio = new Trio();
+  const [behind] = trio.followers;
+  const admin = trio.connect(trio.leader, ['cert:root']);
+  const write = (body: CommandBody) => {
+    admin.write(body);
+    trio.turn();
+  };
+  write(create('/b'));
+  for (const [name, rule] of [
+    ['cert:root', holder('admin')],
+    ['cert:ann', holder('caller')],
+    ['', { kind: 'mode', mode: 'enforce' }],
+  ] as const)
+    write({ kind: 'setRule', name, rule, who: '', why: '' });
+  trio.pass(500);
+  trio.cut.add(trio.idOf(behind!));
+  write({ kind: 'setRule', name: 'cert:ann', rule: holder('operator'), who: '', why: '' });
+  trio.cut.clear();
+  const ann = trio.connect(behind!, ['cert:ann']);
+  const asked = ann.write(set('/b', LARGE));
+  trio.pass(500);
+  expect(ann.take()).toContain(`${asked} set`);
+});
+
+it('are answered the same when they are sent again, whatever was allowed since', () => {
+  const { solo, rule, ann } = begin();
+  ann.write(set('/b', LARGE), 1);
+  solo.turn();
+  rule('writer', { kind: 'role', grants: ['write /b'] });
+  solo.turn();
+  ann.take();
+  const asked = [ann.write(set('/b', LARGE), 1), ann.write(set('/b', LARGE), 2)];
+  solo.turn();
+  expect(ann.take()).toEqual([`${asked[0]} DENIED`, `${asked[1]} set`]);
+});
+
+it('of unary calls hold up no others', () => {
+  const { solo } = begin();
+  const ann = solo.connect({ identities: ['cert:ann'], ordered: false });
+  const asked = [ann.write(set('/b', LARGE)), ann.write(set('/a', 'y'))];
+  solo.turn();
+  expect(ann.take().sort()).toEqual([`${asked[0]} DENIED`, `${asked[1]} set`]);
+});
+
+it('are answered by their deadline, and so is what follows them, while nothing can be committed', () => {
+  const { solo, ann } = begin();
+  solo.isPersisting = false;
+  const asked = [ann.write(set('/b', LARGE), 1), ann.write(set('/a', 'y'), 2)];
+  solo.pass(7_000);
+  expect(ann.take().filter((each) => /^\d/.test(each))).toEqual(asked.map((id) => `${id} TIMEOUT`));
+});

@@ -1,0 +1,78 @@
+/** Goal: a follower never acknowledges an entry that its disk no longer holds. Method: one member, whose disk answers when told. */
+import { expect, onTestFinished, test } from 'vitest';
+import { noopRun } from '../../../src/raft/log.js';
+import { assembleMember } from '../../../src/server/member.js';
+import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
+import { MemoryDisk } from '../../../src/storage/memory-disk.js';
+import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
+import { openMemoryStorage } from '../../../src/storage/open.js';
+import { systemTime } from '../../../src/time/system.js';
+import { CALM_POLICY, MemoryNetwork } from '../../../src/transport/memory-network.js';
+import { firstHistory } from '../../../src/types/history.js';
+import {
+  asClusterId,
+  asIndex,
+  asMemberId,
+  asTerm,
+  type MemberId,
+  NO_INDEX,
+  NO_TERM,
+} from '../../../src/types/ids.js';
+import type { PeerMessage } from '../../../src/types/peer.js';
+import { OTHER, OTHER_VOTER, SELF, VOTER } from './support.js';
+
+const THIRD = asMemberId('3'.repeat(16));
+const history = firstHistory(asClusterId('c'.repeat(16)));
+const voters = [VOTER, OTHER_VOTER, { id: THIRD, name: 'r3', peerAddress: 'r3:1' }];
+const turn = () => new Promise((resolve) => setImmediate(resolve));
+
+/** The first entry of the log, from the leader of that term. */
+function firstEntry(from: MemberId, term: number): PeerMessage {
+  const place = { term: asTerm(term), first: asIndex(1), time: 0 };
+  const behind = { prevIndex: NO_INDEX, prevTerm: NO_TERM, commitIndex: NO_INDEX, round: 0 };
+  const append = { from, to: SELF, term: place.term, runs: [noopRun(place)], ...behind };
+  return { type: 'raft', message: { type: 'append', ...append } };
+}
+
+async function follower(schedule: (operation: unknown, complete: () => void) => void) {
+  const random = { below: () => 0 };
+  // It never ticks, so it never campaigns.
+  const clock = { ...systemTime, every: () => () => {} };
+  const disks = { disk: new MemoryDisk({ schedule }), databases: new MemoryStateDatabases() };
+  const storage = await openMemoryStorage({ ...disks, random, clock });
+  const founders = { voters, learners: [] };
+  await storage.writeIdentity({ memberId: SELF, history, founders, boot: 1 });
+  const network = new MemoryNetwork({ schedule: () => {}, policy: CALM_POLICY });
+  const transport = network.join({ self: VOTER, history });
+  const acknowledged: MemberId[] = [];
+  transport.send = (to, messages) => {
+    for (const sent of messages)
+      if (sent.type === 'raft' && sent.message.type === 'appendResponse') acknowledged.push(to);
+  };
+  const places = { clientAddress: 'r1:2', httpAddress: 'r1:3', peerProof: 'required' } as const;
+  const { member } = await assembleMember({
+    ...{ self: SELF, boot: 1, history, storage, transport, clock, random },
+    logger: { debug() {}, info() {}, warn() {}, error() {} },
+    tuning: DEFAULT_TUNING,
+    describeSelf: () => ({ ...VOTER, ...places, pid: 1, version: 'test' }),
+    ...{ sessionEnded() {}, lacked() {}, pushed() {} },
+  });
+  onTestFinished(() => member.stop());
+  return { member, acknowledged };
+}
+
+test('an entry that the next leader replaces while it is being written is not acknowledged to the old one', async () => {
+  let held: (() => void)[] | undefined;
+  const { member, acknowledged } = await follower((_, complete) =>
+    held === undefined ? queueMicrotask(complete) : void held.push(complete),
+  );
+  held = [];
+  member.receive(OTHER, [firstEntry(OTHER, 1)]);
+  await turn();
+  member.receive(THIRD, [firstEntry(THIRD, 2)]);
+  await turn();
+  for (const complete of held.splice(0)) complete();
+  held = undefined;
+  await expect.poll(() => acknowledged).toContain(THIRD);
+  expect(acknowledged).toEqual([THIRD]);
+});

@@ -1,0 +1,72 @@
+/** What a member has answered, its clients should find at the other members too: they are told of it first. */
+import { expect, test } from 'vitest';
+import { create } from '../../support/tree/driver.js';
+import { Trio } from './trio.js';
+
+test('a client is answered when the other members have been told that its change is committed', () => {
+  const trio = new Trio();
+  const { leader, followers } = trio;
+  const readers = followers.map((follower) => trio.connect(follower));
+  trio.turn();
+  const writer = trio.connect(leader);
+  writer.write(create('/a'));
+  trio.settle(leader);
+  // Both followers have it on disk; neither knows yet that it is committed.
+  trio.deliver();
+  for (const follower of followers) trio.settle(follower);
+  trio.deliver();
+  expect([...trio.settle(leader).sends.keys()].sort()).toEqual(
+    followers.map((each) => each.status().id).sort(),
+  );
+  expect(writer.take()).toEqual([]);
+  trio.deliver();
+  leader.answer();
+  expect(writer.take()).toEqual(['1 created']);
+  for (const [i, follower] of followers.entries()) {
+    const reader = readers[i]!;
+    reader.read('/a');
+    trio.settle(follower);
+    follower.answer();
+    expect(reader.take()).toEqual(['1 there']);
+  }
+});
+
+test('a follower whose disk is slow hears of a commit before it has acknowledged the entry', () => {
+  const trio = new Trio();
+  const { leader } = trio;
+  const [quick, slow] = trio.followers;
+  trio.connect(slow!);
+  trio.turn();
+  trio.connect(leader).write(create('/a'));
+  trio.settle(leader);
+  trio.deliver();
+  trio.settle(quick!);
+  trio.deliver();
+  trio.settle(leader);
+  trio.deliver();
+  // One turn for the write and what the leader says of it: no further round trip.
+  trio.settle(slow!);
+  trio.settle(slow!);
+  expect(slow!.tree.get('/a')).toBeDefined();
+});
+
+test('a member without clients hears of a commit with what comes next, and at once from its first client on', () => {
+  const trio = new Trio();
+  const { leader } = trio;
+  const [one, other] = trio.followers;
+  const told = (): boolean => {
+    trio.connect(leader).write(create('/a'));
+    trio.settle(leader);
+    trio.deliver();
+    for (const follower of trio.followers) trio.settle(follower);
+    trio.deliver();
+    return trio.settle(leader).sends.has(trio.idOf(one!));
+  };
+  trio.connect(other!);
+  trio.turn();
+  expect(told()).toBe(false);
+  trio.turn();
+  trio.connect(one!);
+  trio.turn();
+  expect(told()).toBe(true);
+});

@@ -1,0 +1,61 @@
+/** Goal: the past tells when a member fell silent and when it was back, also one that only hung. */
+import { expect, test } from 'vitest';
+import { SilenceNotice } from '../../../src/server/notices.js';
+import type { MemberId } from '../../../src/types/ids.js';
+
+const [R2, R3] = ['2', '3'] as MemberId[] as [MemberId, MemberId];
+
+function watched() {
+  const lines: string[] = [];
+  const note = ({ event, peer }: { event?: string; peer?: string }) =>
+    lines.push(`${event} ${peer}`);
+  const logger = { debug: note, info: note, warn: note, error: note };
+  let nowMs = 0;
+  const notice = new SilenceNotice(logger as never, () => nowMs);
+  const answering = new Set<MemberId>();
+  let others = [R2, R3];
+  const peers = {
+    get others() {
+      return others;
+    },
+    isReachable: (id: MemberId) => answering.has(id),
+    nameOf: (id: MemberId) => `r${id}`,
+  };
+  const after = (ms: number): string[] => {
+    nowMs += ms;
+    notice.tick({ peers });
+    return lines.splice(0);
+  };
+  after(50);
+  return { answering, after, leave: (id: MemberId) => (others = others.filter((o) => o !== id)) };
+}
+
+test('a member is told of once when it falls silent, and once when it is back', () => {
+  const { answering, after } = watched();
+  answering.add(R2);
+  expect(after(50)).toEqual([]);
+  answering.delete(R2);
+  expect(after(50)).toEqual(['peer.down r2']);
+  expect(after(50)).toEqual([]);
+  answering.add(R2);
+  expect(after(50)).toEqual(['peer.back r2']);
+});
+
+test('whoever stood still itself blames nobody', () => {
+  const { answering, after } = watched();
+  answering.add(R2);
+  after(50);
+  answering.delete(R2);
+  expect(after(5_000)).toEqual([]);
+  answering.add(R2);
+  expect(after(50)).toEqual([]);
+});
+
+test('one that has left the cluster is missed by nobody', () => {
+  const { answering, after, leave } = watched();
+  answering.add(R3);
+  after(50);
+  answering.delete(R3);
+  leave(R3);
+  expect(after(50)).toEqual([]);
+});

@@ -1,0 +1,46 @@
+/** Goal: a server that leaves waits for the slowest of its callers, and for nobody who asks no more. */
+import { expect, it } from 'vitest';
+import { SlowReaders } from '../../../src/server/peers.js';
+import { SLOW_READERS_TOLD_MAX } from '../../../src/types/limits.js';
+import type { SlowReader } from '../../../src/types/peer.js';
+
+function begin(others: readonly (readonly SlowReader[])[] = []) {
+  const clock = { ms: 0, nowMs: () => clock.ms, wallMs: () => 0 };
+  const statuses = new Map(others.map((slowReaders, i) => [i, { status: { slowReaders } }]));
+  return { clock, readers: new SlowReaders(clock, { statuses } as never) };
+}
+
+it('waits a quarter of a second while all callers have streams', () => {
+  const { readers } = begin();
+  readers.heard('web', 100);
+  expect(readers.waitMs('web')).toBe(250);
+  expect(readers.told()).toEqual([]);
+});
+
+it('waits for the slowest of the last two minutes, 20 s at most, for its own service alone', () => {
+  const { clock, readers } = begin();
+  readers.heard('web', 5_000);
+  readers.heard('web', 1_000);
+  expect([readers.waitMs('web'), readers.waitMs('api')]).toEqual([5_000, 250]);
+  clock.ms = 60_000;
+  readers.heard('web', 1_000);
+  clock.ms = 121_000;
+  expect(readers.waitMs('web')).toBe(250);
+  readers.heard('web', 90_000);
+  expect(readers.waitMs('web')).toBe(20_000);
+});
+
+it('waits for those who ask other members', () => {
+  const others = [[{ service: 'web', needsMs: 3_000 }], [{ service: '', needsMs: 700 }]];
+  const { readers } = begin(others);
+  expect([readers.waitMs('web'), readers.waitMs('api')]).toEqual([3_000, 700]);
+});
+
+it('names a bounded number of services to the others, and speaks for the rest as one', () => {
+  const { readers } = begin();
+  for (let i = 0; i < 2 * SLOW_READERS_TOLD_MAX; i++) readers.heard(`s${i}`, 1_000 + i);
+  const told = readers.told();
+  expect(told).toHaveLength(SLOW_READERS_TOLD_MAX + 1);
+  const slowest = 1_000 + SLOW_READERS_TOLD_MAX - 1;
+  expect(told.at(-1)).toEqual({ service: '', needsMs: slowest });
+});

@@ -1,0 +1,46 @@
+/** Goal: what was slow is named by what it asked for, and a bad minute does not hide the others. */
+import { expect, test } from 'vitest';
+import { encodeBody } from '../../../src/codec/command.js';
+import { type SlowAnswer, SlowRequests } from '../../../src/server/metrics/slow-requests.js';
+import type { CommandBody } from '../../../src/types/command.js';
+import { SLOW_REQUESTS_A_MINUTE } from '../../../src/types/limits.js';
+import { create, register } from '../../support/tree/driver.js';
+
+const MINUTE = 60_000;
+
+function answer(ms: number, request?: SlowAnswer['request']): SlowAnswer {
+  return { method: 'Tree/Get', code: 'OK', ms, from: '10.0.0.1', request };
+}
+
+const write = (body: CommandBody) => {
+  const common = { type: 'write', id: 1, timeoutMs: 0, seq: 0 } as const;
+  return { ...common, kind: body.kind, body: encodeBody(body) };
+};
+
+test('each minute keeps its slowest, however bad another was, for an hour', () => {
+  const slow = new SlowRequests();
+  for (let ms = 1_000; ms < 1_100; ms++) slow.note(answer(ms), 0);
+  slow.note(answer(30), MINUTE);
+  const all = slow.since(0);
+  expect(all).toHaveLength(SLOW_REQUESTS_A_MINUTE + 1);
+  expect(all[0]!.ms).toBe(1_099);
+  expect(all.at(-1)!.ms).toBe(30);
+  expect(slow.since(1)).toHaveLength(1);
+  for (let minute = 2; minute < 100; minute++) slow.note(answer(40), minute * MINUTE);
+  expect(slow.since(0)).toHaveLength(60);
+});
+
+test('a request is named by its path, or by its service and instance', () => {
+  const slow = new SlowRequests();
+  const operations = ['/a', '/b', '/c'].map((path) => create(path));
+  const requests: SlowAnswer['request'][] = [
+    write({ kind: 'transact', guards: [], operations }),
+    write(register('web', 'a')),
+    { type: 'getData', path: '/from-zookeeper' } as SlowAnswer['request'],
+    undefined,
+  ];
+  requests.forEach((request, i) => void slow.note(answer(100 - i, request), 0));
+  const [transaction, ...others] = slow.since(0).map(({ subject }) => subject);
+  expect(transaction).toMatchInlineSnapshot(`"/a and 2 more"`);
+  expect(others).toEqual(['web/a', '/from-zookeeper', '']);
+});

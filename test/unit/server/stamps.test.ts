@@ -1,0 +1,46 @@
+/** Goal: stamps never run back, and never stand still, whatever is done to the clock. */
+import { expect, it } from 'vitest';
+import { Stamps } from '../../../src/server/leader/leading.js';
+
+function begin(applied = 0) {
+  const clock = { now: 5_000, wall: 1_000_000, nowMs: () => clock.now, wallMs: () => clock.wall };
+  const state = { applied };
+  const stamps = new Stamps(clock, () => state.applied);
+  const pass = (ms: number) => {
+    clock.now += ms;
+    clock.wall += ms;
+    state.applied = stamps.next();
+    return state.applied;
+  };
+  return { clock, state, pass };
+}
+
+it('are the time of day', () => {
+  const { pass } = begin();
+  expect([pass(0), pass(10), pass(5_000)]).toEqual([1_000_000, 1_000_010, 1_005_010]);
+});
+
+it('go on at half the speed after the clock was set back, until it has caught up', () => {
+  const { clock, pass } = begin();
+  pass(0);
+  clock.wall -= 60_000;
+  expect([pass(0), pass(10_000), pass(10_000)]).toEqual([1_000_000, 1_005_000, 1_010_000]);
+  expect(pass(100_000)).toBe(1_060_000);
+  expect(pass(10_000)).toBe(1_070_000);
+});
+
+it('are whole milliseconds, and go on however often they are asked for', () => {
+  const { clock, pass } = begin();
+  pass(0);
+  clock.wall -= 60_000;
+  expect([pass(1), pass(1), pass(1), pass(1)]).toEqual([
+    1_000_000, 1_000_001, 1_000_001, 1_000_002,
+  ]);
+});
+
+it('begin where those of a leader with a clock ahead have ended', () => {
+  const { state, pass } = begin(1_030_000);
+  expect([pass(0), pass(1_000), pass(1_000)]).toEqual([1_030_000, 1_030_500, 1_031_000]);
+  state.applied = 1_050_000;
+  expect(pass(10_000)).toBe(1_050_000);
+});

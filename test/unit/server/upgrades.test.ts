@@ -1,0 +1,27 @@
+/** Goal: whoever asks for an upgrade is answered by what became of his own. */
+import { expect, test } from 'vitest';
+import { Upgrades, type UpgradesPorts } from '../../../src/server/membership/changes.js';
+import { asMemberId, asRevision } from '../../../src/types/ids.js';
+import { KNOWN_VERSION } from '../../../src/types/version.js';
+
+test('two that ask at once are answered one after the other, as their entries are applied', () => {
+  const self = asMemberId('1'.repeat(16));
+  const ports = {
+    state: { tree: { version: KNOWN_VERSION - 1, isVersionAuto: false } },
+    clock: { nowMs: () => 0, wallMs: () => 0 },
+    raft: { term: 2, configuration: { voters: [{ id: self, name: 'r1' }], learners: [] } },
+    peers: {},
+    leading: { isOpen: true, propose: () => {} },
+  } as unknown as UpgradesPorts;
+  const upgrades = new Upgrades(self, ports, { knownVersion: KNOWN_VERSION, statusMs: 1 });
+  const answered: string[] = [];
+  const by = { who: '', why: '' };
+  for (const who of ['first', 'second'])
+    upgrades.take({ action: 'upgrade', isAuto: false, isDryRun: false, by }, ({ revision }) =>
+      answered.push(`${who} ${revision}`),
+    );
+  upgrades.applied(asRevision(7));
+  expect(answered).toEqual(['first 7']);
+  upgrades.applied(asRevision(8));
+  expect(answered).toEqual(['first 7', 'second 8']);
+});

@@ -1,0 +1,57 @@
+/**
+ * Goal: a client that was told of the first members only is served when none of those is there any more, though it never had
+ * to connect anew before. Method: whole members in virtual time; others join, and an operator removes the first ones.
+ */
+import { expect, test } from 'vitest';
+import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
+import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
+import { Machine } from '../../sim/clients/sdk/machine.js';
+import { Cluster } from '../../sim/cluster.js';
+import type { SimMember } from '../../sim/sim-member.js';
+import { drawSwarm } from '../../sim/swarm.js';
+import { World } from '../../sim/world.js';
+
+const CALM = {
+  tuning: DEFAULT_TUNING,
+  raftLimits: RAFT_LIMITS_DEFAULT,
+  diskDelayMsMax: 1,
+  network: { floorMs: 0.2, meanMs: 0.4, loss: 0, repeat: 0, overtake: 0, silentDeath: 0 },
+  linksDiffer: false,
+};
+
+/** Its process ends as soon as it hears of it. */
+async function remove(sim: SimMember, cluster: Cluster): Promise<void> {
+  const request = { action: 'remove', name: sim.name, isDryRun: false } as const;
+  sim.excuses = () => true;
+  for (let i = 0; i < 100 && sim.isUp; i++) {
+    const leader = cluster.members.find(({ member }) => member?.core.raft.isReady);
+    leader?.changeMembers({ ...request, by: { who: 'ada', why: '' } }, () => undefined);
+    await cluster.world.run(200);
+  }
+  expect(sim.isUp).toBe(false);
+}
+
+test.each([1, 3])('%i at first', async (founders) => {
+  const world = new World(7_100_167);
+  const cluster = new Cluster(world, { ...drawSwarm(world), ...CALM, members: founders });
+  const first = [...cluster.members];
+  const machine = new Machine({
+    cluster,
+    name: 'caller',
+    random: world.stream('caller'),
+    timeoutMs: 2_000,
+  });
+  for (const member of first) member.start();
+  await world.run(1_500);
+  const view = machine.client.discover('web');
+  await world.run(1_000);
+  expect(view.state).toBe('CONFIRMED_EMPTY');
+
+  for (const name of ['r4', 'r5', 'r6']) {
+    cluster.add(name).start();
+    await world.run(3_000);
+  }
+  for (const sim of first) await remove(sim, cluster);
+  await world.run(5_000);
+  expect(view.state).toBe('CONFIRMED_EMPTY');
+});

@@ -1,0 +1,197 @@
+/** The search for an order: what one tree can have shown passes, what none can is found, whatever revisions say. */
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import type { CommandBody } from '../../../../../src/types/command.js';
+import { bytes, create, remove, set } from '../../../../support/tree/driver.js';
+import { sample } from '../../../../sim/checkers/black-box.js';
+import type { History, OperationRecord } from '../../../../sim/checkers/history.js';
+import { Sample, withOperation } from '../../../../sim/checkers/proof/sample.js';
+
+const get = (path: string) => ({ type: 'get', path }) as const;
+const list = (path: string) =>
+  ({ type: 'list', path, after: '', limit: 0, withData: true }) as const;
+
+const check = (path: string, version: number) => ({ kind: 'check', path, version }) as const;
+
+/** Somebody made /a before anybody was recorded. */
+function begun(): Sample {
+  const made = new Sample();
+  made.apply(create('/a'));
+  return made;
+}
+
+const path = fc.constantFrom('/a/x', '/a/y', '/a/x/z', '/b', '/b/c');
+const data = fc.integer({ min: 0, max: 99 }).map((n) => `v${n}`);
+const change: fc.Arbitrary<CommandBody> = fc.oneof(
+  fc.tuple(path, data).map(([at, text]) => create(at, { data: bytes(text) })),
+  fc.tuple(path, data).map(([at, text]) => create(at, { data: bytes(text), sequential: true })),
+  fc.tuple(path, data, fc.constantFrom(-1, 0, 1)).map(([at, text, v]) => set(at, text, v)),
+  fc.tuple(path, fc.constantFrom(-1, 0)).map(([at, v]) => remove(at, v)),
+  fc.tuple(path, path, data, fc.constantFrom(-1, 1, 2)).map(([one, other, text, version]) => ({
+    kind: 'transact' as const,
+    guards: [{ path: one, exists: true }],
+    operations: [set(one, text), check(one, version), create(other, { data: bytes(text) })],
+  })),
+);
+const script = fc.array(fc.oneof(change, path.map(get), fc.constantFrom('/a', '/b').map(list)), {
+  minLength: 5,
+  maxLength: 40,
+});
+
+function run(steps: readonly (CommandBody | ReturnType<typeof get | typeof list>)[]): Sample {
+  const made = begun();
+  for (const [i, step] of steps.entries())
+    if ('kind' in step) made.change(`c${i % 3}`, step);
+    else made.read(`c${i % 3}`, step);
+  return made;
+}
+
+/** As if they had overlapped: each begins up to so much earlier and ends later, and no revision is told. */
+function blurred(history: History, ms: number): History {
+  const operations = history.operations.map((one, i): OperationRecord => {
+    const by = ((i * 7919) % 5) * ms;
+    const times = { startMs: one.startMs - by, endMs: one.endMs! + by };
+    return { ...one, ...times, seen: withoutRevision(one) };
+  });
+  return { ...history, operations };
+}
+
+function withoutRevision({ seen }: OperationRecord): OperationRecord['seen'] {
+  return seen?.type === 'outcome' ? { ...seen, revision: 0 } : seen;
+}
+
+it('accepts whatever one tree showed, one after the other or overlapping', () => {
+  fc.assert(
+    fc.property(script, fc.constantFrom(0, 3, 20), (steps, ms) => {
+      const { violations, undecided } = sample(blurred(run(steps).history(), ms));
+      expect([violations, undecided]).toEqual([[], 0]);
+    }),
+    { numRuns: 200 },
+  );
+});
+
+it('finds a read of what was replaced before it began', () => {
+  const made = begun();
+  made.change('a', create('/a/x', { data: bytes('old') }));
+  const old = made.read('a', get('/a/x'));
+  made.change('a', set('/a/x', 'new'));
+  made.read('b', get('/a/x'), { isTold: false });
+  const history = made.history();
+  expect(sample(history).violations).toEqual([]);
+  const stale = { type: 'answer', answer: old, revision: undefined } as const;
+  expect(sample(withOperation(history, 4, { seen: stale })).violations).toHaveLength(1);
+  // While the change was still under way it may have been seen or not.
+  const early = withOperation(history, 4, { seen: stale, startMs: 1_001 });
+  expect(sample(early).violations).toEqual([]);
+});
+
+it('accepts what was refused before those whom nobody records had made the parent', () => {
+  const made = new Sample();
+  made.change('a', create('/a/x'));
+  made.read('b', list('/a'));
+  made.apply(create('/a'));
+  made.change('a', create('/a/x'));
+  expect(sample(blurred(made.history(), 0)).violations).toEqual([]);
+  // Afterwards it stands there for everybody.
+  made.change('b', create('/a/x'));
+  const refused = { type: 'failure', code: 'NO_PARENT', outcome: 'not-applied' } as const;
+  const late = withOperation(blurred(made.history(), 0), 4, { seen: refused });
+  expect(sample(late).violations).toHaveLength(1);
+});
+
+it('finds a lost change, and a list without it', () => {
+  const made = begun();
+  made.change('a', create('/a/x', { data: bytes('1') }));
+  made.change('b', create('/a/y', { data: bytes('2') }));
+  const [one] = [made.read('c', list('/a'))];
+  made.change('b', remove('/a/y'));
+  made.read('c', list('/a'));
+  const history = made.history();
+  expect(sample(history).violations).toEqual([]);
+  const again = { type: 'answer', answer: one!, revision: undefined } as const;
+  expect(sample(withOperation(history, 5, { seen: again })).violations).toHaveLength(1);
+});
+
+it('finds two that were given the same number, and one that went twice', () => {
+  const made = begun();
+  made.change('a', create('/a/x-', { sequential: true }));
+  const second = made.change('b', create('/a/x-', { sequential: true }));
+  made.change('c', remove('/a/x-0000000001'));
+  const history = made.history();
+  expect(sample(history).violations).toEqual([]);
+  const seen = { type: 'outcome', outcome: second.outcome, revision: 2 } as const;
+  expect(sample(withOperation(history, 1, { seen })).violations).toHaveLength(1);
+  const twice = { ...history, operations: [...history.operations, again(history, 3)] };
+  expect(sample(twice).violations).toHaveLength(1);
+});
+
+function again(history: History, id: number): OperationRecord {
+  const one = history.operations.find((operation) => operation.id === id)!;
+  return { ...one, id: 99, startMs: one.endMs! + 1, endMs: one.endMs! + 2 };
+}
+
+it('lets an unknown change have happened once, later or never, and not twice', () => {
+  const made = begun();
+  made.change('a', create('/a/x', { data: bytes('0') }));
+  made.change('a', set('/a/x', 'u'));
+  made.read('b', get('/a/x'));
+  const history = made.history();
+  const unknown = { type: 'failure', code: 'TIMEOUT', outcome: 'unknown' } as const;
+  const settled = withOperation(history, 2, { seen: unknown });
+  expect(sample(settled).violations).toEqual([]);
+  const never = withOperation(settled, 3, { seen: undefined, endMs: undefined });
+  expect(sample(never).violations).toEqual([]);
+  const refused = { type: 'failure', code: 'OVERLOADED', outcome: 'not-applied' } as const;
+  expect(sample(withOperation(history, 2, { seen: refused })).violations).toHaveLength(1);
+});
+
+it('finds a transaction of which half is there', () => {
+  const made = begun();
+  made.apply(create('/b'));
+  made.change('a', create('/a/x'));
+  made.change('a', {
+    kind: 'transact',
+    guards: [],
+    operations: [set('/a/x', '1'), create('/b/y', { data: bytes('1') })],
+  });
+  made.read('b', get('/a/x'));
+  made.read('b', get('/b/y'));
+  const history = made.history();
+  expect(sample(history).violations).toEqual([]);
+  const nothing = { type: 'answer', answer: { type: 'node', node: undefined } } as const;
+  const half = withOperation(history, 4, { seen: { ...nothing, revision: undefined } });
+  expect(sample(half).violations).toHaveLength(1);
+});
+
+it('finds a check that held of a version that was not there any more', () => {
+  const made = begun();
+  made.change('a', create('/a/x'));
+  const held = made.change('b', { kind: 'transact', guards: [], operations: [check('/a/x', 0)] });
+  made.change('a', set('/a/x', 'new'));
+  made.change('b', { kind: 'transact', guards: [], operations: [check('/a/x', 0)] });
+  const history = made.history();
+  expect(sample(history).violations).toEqual([]);
+  const seen = { type: 'outcome', outcome: held.outcome, revision: 0 } as const;
+  expect(sample(withOperation(history, 4, { seen })).violations).toHaveLength(1);
+});
+
+it('lets the nodes of a session go at any time, and those of nobody never', () => {
+  const made = begun();
+  const session = made.open('a');
+  const asking = { session, epoch: 1 };
+  made.change('a', create('/a/mine', { nodeKind: 'ephemeral' }), asking);
+  made.change('a', create('/a/ours'), asking);
+  made.read('b', get('/a/mine'));
+  made.read('b', get('/a/ours'));
+  const history = made.history();
+  const gone = { type: 'answer', answer: { type: 'node', node: undefined } } as const;
+  const seen = { ...gone, revision: undefined };
+  expect(sample(withOperation(history, 4, { seen })).violations).toEqual([]);
+  expect(sample(withOperation(history, 5, { seen })).violations).toHaveLength(1);
+});
+
+it('says when it gave up', () => {
+  const history = run([create('/a/q'), get('/a/q'), list('/a')]).history();
+  const { undecided, violations } = sample(history, 1);
+  expect([undecided, violations]).toEqual([1, []]);
+});

@@ -1,0 +1,75 @@
+/** What clients saw of two clusters in one place is parted between them, and nothing of it is lost. */
+import { expect, it } from 'vitest';
+import { ANY_VERSION } from '../../../../../src/types/command.js';
+import { asRevision } from '../../../../../src/types/ids.js';
+import { seenIn } from '../../../../sim/checkers/eras.js';
+import type { Seen, Truth } from '../../../../sim/checkers/history.js';
+import { Recorder } from '../../../../sim/checkers/recorder.js';
+
+const TRUTH: Truth = { from: 0, to: 9, base: [], batches: [], entries: [], final: [] };
+const ASKED = {
+  type: 'change',
+  body: { kind: 'delete', path: '/a', version: ANY_VERSION },
+} as const;
+const DONE: Seen = { type: 'outcome', outcome: { type: 'deleted' }, revision: 3 };
+const FAILED: Seen = { type: 'failure', code: 'OVERLOADED', outcome: 'not-applied' };
+
+/** A client that goes over from one cluster to the other when it is told to. */
+function recorded() {
+  let [nowMs, whose] = [0, 'old'];
+  const recorder = new Recorder(() => ++nowMs);
+  const client = recorder.client('c', () => whose);
+  const seen = () => {
+    const all = recorder.history(TRUTH, 50);
+    const old = seenIn({ history: 'old', truth: TRUTH, endedMs: 100 }, all);
+    return { old, new: seenIn({ history: 'new', truth: TRUTH, endedMs: undefined }, all) };
+  };
+  const moves = () => {
+    [nowMs, whose] = [100, 'new'];
+  };
+  return { client, seen, moves };
+}
+
+it('holds a call that another cluster answered against both', () => {
+  const { client, seen, moves } = recorded();
+  const begin = () => client.begin(ASKED, { session: 0, seq: 0, timeoutMs: 1_000 });
+  begin().end(DONE);
+  const [answered, failed] = [begin(), begin()];
+  begin();
+  moves();
+  answered.end(DONE);
+  failed.end(FAILED);
+  const shown = (which: 'old' | 'new') => seen()[which].operations.map((one) => one.seen);
+  const unknown = { type: 'failure', code: 'WRONG_CLUSTER', outcome: 'unknown' };
+  expect(shown('old')).toEqual([DONE, undefined, unknown, FAILED]);
+  expect(shown('new')).toEqual([DONE, FAILED, undefined]);
+});
+
+it('begins a watch anew where it is shown another history, which must say so', () => {
+  const { client, seen, moves } = recorded();
+  const watch = client.watch({ session: 0, path: '/a', scope: 'node', start: 'snapshot' });
+  watch.snapshot({ revision: 7, nodes: [], marked: false, history: 'old' });
+  moves();
+  // Read late, of what was told before.
+  watch.events({ revision: asRevision(8), events: [] });
+  watch.snapshot({ revision: 2, nodes: [], marked: true, history: 'new' });
+  watch.bookmark(3);
+  const types = (which: 'old' | 'new') =>
+    seen()[which].watches.map(({ start, items }) => [start, ...items.map(({ type }) => type)]);
+  expect(types('old')).toEqual([['snapshot', 'snapshot', 'events']]);
+  expect(types('new')).toEqual([['now', 'snapshot', 'bookmark']]);
+});
+
+it('takes no word of the successor for one of the cluster that ended', () => {
+  const { client, seen, moves } = recorded();
+  const terms = { session: 5, timeoutMs: 1_000, graceMs: 0 };
+  const [first, second] = [client.session(terms, 1), client.session({ ...terms, session: 6 }, 1)];
+  first.told('revoked');
+  moves();
+  second.told('expired');
+  client.session(terms, 101);
+  const { old, new: other } = seen();
+  expect(old.sessions.map(({ told }) => told?.cause)).toEqual(['revoked', undefined]);
+  expect(old).toMatchObject({ endMs: 100, healedMs: undefined });
+  expect(other.sessions).toHaveLength(1);
+});

@@ -1,0 +1,219 @@
+/** That each check of how members behave towards each other sees its fault, and none where there is none. */
+import { describe, expect, it } from 'vitest';
+import { encodeBody, encodeCommand } from '../../../../../src/codec/command.js';
+import { ByteWriter } from '../../../../../src/codec/cursor.js';
+import type { Raft } from '../../../../../src/raft/raft.js';
+import { asIndex, asMemberId, asSessionId, asTerm } from '../../../../../src/types/ids.js';
+import type { Run } from '../../../../../src/types/log.js';
+import type { RaftMessage } from '../../../../../src/types/message.js';
+import { ConfirmedEnds } from '../../../../sim/checkers/inside/confirmed-ends.js';
+import { Loyalty } from '../../../../sim/checkers/inside/loyalty.js';
+import { Reign } from '../../../../sim/checkers/inside/reign.js';
+
+const A = asMemberId('a');
+const B = asMemberId('b');
+const C = asMemberId('c');
+const TERM = asTerm(5);
+
+const beat = (round: number): RaftMessage => ({
+  type: 'heartbeat',
+  from: A,
+  to: B,
+  term: TERM,
+  commitIndex: asIndex(0),
+  round,
+});
+const answer = (round: number): RaftMessage => ({
+  type: 'heartbeatResponse',
+  from: B,
+  to: A,
+  term: TERM,
+  round,
+});
+const request = (transfer = false): RaftMessage => ({
+  type: 'voteRequest',
+  from: C,
+  to: B,
+  term: asTerm(6),
+  pre: true,
+  transfer,
+  lastIndex: asIndex(9),
+  lastTerm: TERM,
+});
+const grant: RaftMessage = {
+  type: 'voteResponse',
+  from: B,
+  to: C,
+  term: asTerm(6),
+  pre: true,
+  granted: true,
+};
+
+const follower = {
+  ...{ role: 'follower', term: TERM, leader: A },
+  settledConfiguration: { voters: [], learners: [] },
+} as unknown as Raft;
+const leader = {
+  role: 'leader',
+  term: TERM,
+  leader: A,
+  configuration: { voters: [{ id: A }, { id: B }, { id: C }], learners: [] },
+} as unknown as Raft;
+
+describe('loyalty', () => {
+  function loyalty() {
+    const problems: string[] = [];
+    const now = { ms: 0 };
+    const member = { name: 'b', raft: () => follower, nowMs: () => now.ms, loyalMs: 100 };
+    return { problems, now, watch: new Loyalty(member, (text) => problems.push(text)) };
+  }
+
+  it('is broken by a vote for another just after the leader was heard', () => {
+    const { problems, now, watch } = loyalty();
+    watch.receiving(beat(1));
+    now.ms = 50;
+    watch.receiving(request());
+    watch.sending(grant);
+    expect(problems).toEqual(['R10: b would vote for c in term 6, and hears its leader']);
+  });
+
+  it.each([
+    [
+      'silence',
+      ({ now }: ReturnType<typeof loyalty>) => {
+        now.ms = 150;
+      },
+    ],
+    ['the loss of the leader', ({ watch }: ReturnType<typeof loyalty>) => watch.peerDown('a')],
+  ])('ends with %s', (_, end) => {
+    const all = loyalty();
+    all.watch.receiving(beat(1));
+    end(all);
+    all.watch.receiving(request());
+    all.watch.sending(grant);
+    expect(all.problems).toEqual([]);
+  });
+
+  it('does not hold against an order of the leader, nor end with the loss of another', () => {
+    const { problems, watch } = loyalty();
+    watch.receiving(beat(1));
+    watch.receiving(request(true));
+    watch.sending(grant);
+    expect(problems).toEqual([]);
+    const other = loyalty();
+    other.watch.receiving(beat(1));
+    other.watch.peerDown('c');
+    other.watch.receiving(request());
+    other.watch.sending(grant);
+    expect(other.problems).toHaveLength(1);
+  });
+});
+
+describe('a reign', () => {
+  const limits = { beatsMax: 3, appendsMax: 2, others: () => [B, C] };
+  const to = (message: RaftMessage, peer: typeof B) => ({ ...message, to: peer });
+
+  it('is over without the answers of a quorum', () => {
+    const problems: string[] = [];
+    const reign = new Reign('a', limits, (text) => problems.push(text));
+    for (let round = 1; round <= 5; round++) {
+      for (const peer of [B, C]) reign.sending(to(beat(round), peer));
+      if (round < 3) reign.receiving(answer(round));
+    }
+    expect(problems).toEqual([]);
+    for (const peer of [B, C]) reign.sending(to(beat(6), peer));
+    expect(problems).toEqual(['P1: a leads in term 5, and no quorum answers it']);
+  });
+
+  it('sends no more entries than its window without an answer', () => {
+    const problems: string[] = [];
+    const reign = new Reign('a', limits, (text) => problems.push(text));
+    const append = {
+      ...beat(1),
+      type: 'append',
+      prevIndex: asIndex(0),
+      prevTerm: TERM,
+      runs: [{}],
+    } as unknown as RaftMessage;
+    for (let count = 0; count < 2; count++) reign.sending(append);
+    reign.receiving(answer(1));
+    for (let count = 0; count < 2; count++) reign.sending(append);
+    expect(problems).toEqual([]);
+    reign.sending(append);
+    expect(problems).toEqual(['R23: a has sent b without an answer: 3 appends, 2 at most']);
+  });
+});
+
+describe('what a leader says of sessions', () => {
+  const touched = [{ session: asSessionId(7), epoch: 1 }];
+  const report = { type: 'sessionReport', number: 1, touched, closed: [] } as const;
+  const said = { number: 1, term: TERM, committed: asIndex(0), refused: [] } as const;
+  const reply = { type: 'sessionReportReply', ...said } as const;
+
+  function ends() {
+    const problems: string[] = [];
+    const now = { ms: 0 };
+    const member = {
+      id: A,
+      name: 'a',
+      raft: () => leader,
+      countedMs: () => now.ms,
+      timeoutMsOf: () => 2_000,
+    };
+    return { problems, now, watch: new ConfirmedEnds(member, (text) => problems.push(text)) };
+  }
+
+  it('is confirmed by a round begun after a touch came, and by no earlier one', () => {
+    for (const begun of [10, 30]) {
+      const { problems, now, watch } = ends();
+      watch.sending(beat(1));
+      now.ms = begun;
+      if (begun < 20) watch.sending(beat(2));
+      now.ms = 20;
+      watch.reported('c', report);
+      now.ms = begun;
+      watch.sending(beat(2));
+      watch.receiving(answer(2));
+      watch.replying('c', reply);
+      expect(problems).toHaveLength(begun < 20 ? 1 : 0);
+    }
+  });
+
+  it('may end one that is touched before the end is written, if all those touches are refused', () => {
+    for (const refused of [[asSessionId(7)], []]) {
+      const { problems, now, watch } = ends();
+      const round = (number: number) => {
+        watch.sending(beat(number));
+        watch.receiving(answer(number));
+      };
+      watch.sending(beat(1));
+      now.ms = 2_100;
+      round(2);
+      now.ms = 2_200;
+      for (const number of [1, 2]) watch.reported('c', { ...report, number });
+      watch.writing([expiry]);
+      round(3);
+      expect(problems).toEqual([]);
+      for (const number of [1, 2]) watch.replying('c', { ...reply, number, refused });
+      expect(problems).toHaveLength(refused.length === 0 ? 2 : 0);
+    }
+  });
+});
+
+/** Of session 7, as its leader writes it. */
+const expiry = ((): Run => {
+  const end = { kind: 'expireSession', session: asSessionId(7), epoch: 1, term: TERM } as const;
+  const origin = { member: asMemberId('1'.repeat(16)), boot: 1, number: 0 };
+  const sender = { kind: end.kind, session: asSessionId(0), epoch: 0, seq: 0, ackedSeq: 0 };
+  const writer = new ByteWriter();
+  const body = encodeBody({
+    ...end,
+    lastRevision: asIndex(0),
+    cause: 'expiry',
+    keepsInstances: false,
+  });
+  encodeCommand({ ...sender, origin, identities: [] }, body, writer);
+  const bytes = writer.finish();
+  const offsets = Uint32Array.of(0, bytes.length);
+  return { kind: 'command', term: TERM, first: asIndex(1), count: 1, offsets, bytes } as Run;
+})();

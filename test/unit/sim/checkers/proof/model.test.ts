@@ -1,0 +1,39 @@
+/** The checkers' model against the production tree, over random histories of everything that can be asked. */
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import type { CommandBody } from '../../../../../src/types/command.js';
+import { create, set } from '../../../../support/tree/driver.js';
+import { anyScript } from '../../../tree/scripts.js';
+import { judge } from '../../../../sim/checkers/index.js';
+import { Sample } from '../../../../sim/checkers/proof/sample.js';
+
+it('finds nothing wrong with the production tree, entry by entry', () => {
+  fc.assert(
+    fc.property(anyScript, (script) => {
+      const sample = new Sample();
+      for (const { body, asking } of script) sample.apply(fitting(body, sample), asking);
+      expect(judge(sample.history())).toEqual([]);
+    }),
+    { numRuns: 300 },
+  );
+});
+
+it('believes that a transaction was denied a node that it had just made', () => {
+  const sample = new Sample();
+  const acl = [{ scheme: 'digest', id: 'ann', permissions: 31 }];
+  const operations = [create('/b', { acl }), set('/b')];
+  const { outcome } = sample.apply(
+    { kind: 'transact', guards: [], operations },
+    { identities: [] },
+  );
+  expect(outcome).toMatchObject({ type: 'refused', code: 'DENIED' });
+  expect(judge(sample.history())).toEqual([]);
+});
+
+/** Reaps as the leader proposes them. */
+function fitting(body: CommandBody, { driver }: Sample): CommandBody {
+  const stat = body.kind === 'reap' ? driver.tree.get(body.path)?.stat : undefined;
+  if (body.kind !== 'reap' || stat === undefined || body.createCount === 2) return body;
+  const { createRevision, modifyRevision, createCount } = stat;
+  return { ...body, createRevision, modifyRevision, createCount };
+}

@@ -1,0 +1,207 @@
+/** What is judged by revisions: a good history passes, and each way in which one can be wrong is found by its rule. */
+import { expect, it } from 'vitest';
+import { asRevision } from '../../../../../src/types/ids.js';
+import { eventWith } from '../../../../support/event-with.js';
+import { bytes, create, remove, set } from '../../../../support/tree/driver.js';
+import type { History, OperationRecord, Seen } from '../../../../sim/checkers/history.js';
+import { judge } from '../../../../sim/checkers/index.js';
+import { Sample, withOperation } from '../../../../sim/checkers/proof/sample.js';
+
+const get = (path: string) => ({ type: 'get', path }) as const;
+const list = (path: string) =>
+  ({ type: 'list', path, after: '', limit: 0, withData: true }) as const;
+const UNKNOWN: Seen = { type: 'failure', code: 'TIMEOUT', outcome: 'unknown' };
+const NOT_APPLIED: Seen = { type: 'failure', code: 'OVERLOADED', outcome: 'not-applied' };
+
+/** 1 creates /a, 2 creates in it, 3 changes it, 4 reads it, 5 lists, 6 creates in sequence, 7 is refused, 8 reads. */
+function good(): Sample {
+  const made = new Sample();
+  made.change('a', create('/a'));
+  made.change('b', create('/a/x', { data: bytes('one') }));
+  made.change('a', set('/a/x', 'two', 0));
+  made.read('b', get('/a/x'));
+  made.read('c', list('/a'), { isTold: false });
+  made.change('c', create('/a/n-', { sequential: true }));
+  made.change('c', remove('/a'));
+  made.read('a', get('/a/x'), { isTold: false });
+  return made;
+}
+
+const rulesOf = (history: History) => [...new Set(judge(history).map(({ rule }) => rule))].sort();
+
+function told(history: History, id: number): Seen & { readonly type: 'outcome' } {
+  const { seen } = history.operations.find((one) => one.id === id)!;
+  if (seen?.type !== 'outcome') throw new Error('not a change');
+  return seen;
+}
+
+function withBatch(history: History, at: number, change: (text: string) => string): History {
+  const batches = history.truth.batches.map((batch) => {
+    if (batch.revision !== at) return batch;
+    const [event] = batch.events;
+    return { ...batch, events: [eventWith(event!, { path: change(event!.path) })] };
+  });
+  return { ...history, truth: { ...history.truth, batches } };
+}
+
+it('accepts a good history, whether entries and revisions are seen or not', () => {
+  const made = good();
+  expect(judge(made.history())).toEqual([]);
+  expect(judge(made.history({ isBlack: true }))).toEqual([]);
+  const blind = made.history({ isBlack: true });
+  const operations = blind.operations.map((one): OperationRecord => {
+    if (one.seen?.type !== 'outcome') return one;
+    return { ...one, seen: { ...one.seen, revision: 0 } };
+  });
+  expect(judge({ ...blind, operations })).toEqual([]);
+});
+
+it('finds an outcome that the state does not bear out', () => {
+  const history = good().history();
+  const seen = { ...told(history, 7), outcome: { type: 'deleted' } } as const;
+  expect(rulesOf(withOperation(history, 7, { seen }))).toContain('I7 acknowledged');
+  const black = good().history({ isBlack: true });
+  expect(rulesOf(withOperation(black, 7, { seen }))).toContain('C2 state machine');
+});
+
+it('finds a stat that is not the one', () => {
+  const history = good().history();
+  const seen = told(history, 3);
+  if (seen.outcome.type !== 'set') throw new Error('not a set');
+  for (const wrong of [{ version: 7 }, { modifyRevision: asRevision(1) }, { childCount: 1 }]) {
+    const outcome = { ...seen.outcome, stat: { ...seen.outcome.stat, ...wrong } };
+    const bad = withOperation(history, 3, { seen: { ...seen, outcome } });
+    expect(rulesOf(bad)).toContain('I7 acknowledged');
+  }
+});
+
+it('finds an acknowledged change that is not there, and one that another stands in for', () => {
+  const history = good().history();
+  const moved = { ...told(history, 3), revision: 2 };
+  expect(rulesOf(withOperation(history, 3, { seen: moved }))).toContain('I7 acknowledged');
+  const lost = { ...told(history, 3), revision: 99 };
+  expect(rulesOf(withOperation(history, 3, { seen: lost }))).toContain('I7 acknowledged');
+  const entries = history.truth.entries!.filter(({ revision }) => revision !== 3);
+  const bad = { ...history, truth: { ...history.truth, entries } };
+  expect(rulesOf(bad)).toEqual(expect.arrayContaining(['I7 acknowledged', 'C2 state machine']));
+});
+
+it('lets an unknown change be there once or not, and finds it twice', () => {
+  const made = good();
+  made.change('a', set('/a/x', 'three'));
+  const once = withOperation(made.history(), 9, { seen: UNKNOWN });
+  expect(judge(once)).toEqual([]);
+  made.apply(set('/a/x', 'three'));
+  const twice = withOperation(made.history(), 9, { seen: UNKNOWN });
+  expect(rulesOf(twice)).toContain('C6 at most once');
+  const never = good();
+  never
+    .client('a')
+    .begin(
+      { type: 'change', body: set('/a/x', 'three') },
+      { session: 0, seq: 0, timeoutMs: 1_000 },
+    );
+  expect(judge(never.history())).toEqual([]);
+});
+
+it('finds a change that was promised not to be applied', () => {
+  const history = good().history();
+  expect(rulesOf(withOperation(history, 3, { seen: NOT_APPLIED }))).toContain('C7 not applied');
+});
+
+it('finds a read that is not the state of its revision', () => {
+  const history = good().history();
+  const { seen } = history.operations[3]!;
+  if (seen?.type !== 'answer' || seen.answer.type !== 'node') throw new Error('not a read');
+  const node = { ...seen.answer.node!, data: bytes('one') };
+  const bad = { ...seen, answer: { type: 'node', node } } as const;
+  expect(rulesOf(withOperation(history, 4, { seen: bad }))).toContain('I20 read');
+  const late = { ...seen, revision: 2 };
+  expect(rulesOf(withOperation(history, 4, { seen: late }))).toContain('I20 read');
+});
+
+it('finds a read without a revision that fits nowhere in its time', () => {
+  const made = good();
+  const before = made.history();
+  const { seen } = before.operations[7]!;
+  made.change('a', set('/a/x', 'three'));
+  made.read('b', get('/a/x'), { isTold: false });
+  const history = made.history();
+  expect(judge(history)).toEqual([]);
+  expect(rulesOf(withOperation(history, 10, { seen }))).toContain('I20 read');
+  // Begun before the change was answered, it may have looked before it.
+  const early = withOperation(history, 10, { seen, startMs: history.operations[8]!.startMs });
+  expect(judge(early)).toEqual([]);
+  const future = withOperation(history, 8, { seen: history.operations[9]!.seen });
+  expect(rulesOf(future)).toContain('I20 read');
+});
+
+it('finds a refusal without a revision that nothing bears out', () => {
+  const made = good();
+  made.change('a', remove('/a/nobody'));
+  const refusal = (code: 'NO_NODE' | 'BAD_VERSION' | 'NOT_EMPTY') =>
+    withOperation(made.history(), 9, {
+      seen: { type: 'failure', code, outcome: 'not-applied' },
+    });
+  expect(judge(refusal('NO_NODE'))).toEqual([]);
+  expect(rulesOf(refusal('NOT_EMPTY'))).toContain('I20 refusal');
+});
+
+it('finds revisions against the order of time', () => {
+  const history = good().history();
+  const later = history.operations[5]!;
+  const early = { startMs: later.endMs! + 1, endMs: later.endMs! + 2 };
+  expect(rulesOf(withOperation(history, 3, early))).toContain('I20 real time');
+  expect(rulesOf(withOperation(history, 4, early))).toContain('I20 real time');
+  // Session reads may be behind others.
+  const asked = { ...history.operations[3]!.asked, consistency: 'session' } as never;
+  expect(judge(withOperation(history, 4, { ...early, asked }))).toEqual([]);
+});
+
+it('finds an answer that nobody can have given yet', () => {
+  const history = good().history();
+  const entries = history.truth.entries!.map((entry) => ({ ...entry, appliedMs: 5_000 }));
+  const bad = { ...history, truth: { ...history.truth, entries } };
+  expect(rulesOf(bad)).toContain('I20 real time');
+});
+
+it('finds changes that nobody made, and an end that they do not make', () => {
+  const history = good().history();
+  expect(rulesOf(withBatch(history, 3, () => '/a/y'))).toContain('C2 state machine');
+  const black = good().history({ isBlack: true });
+  expect(rulesOf(withBatch(black, 3, () => '/a/y'))).toContain('C2 state machine');
+  const final = history.truth.final.slice(1);
+  expect(rulesOf({ ...history, truth: { ...history.truth, final } })).toEqual(['C2 state machine']);
+});
+
+it('finds a name that was given twice, and one that is not that of its number', () => {
+  const made = good();
+  made.change('c', create('/a/n-', { sequential: true }));
+  const history = made.history();
+  const batches = history.truth.batches.map((batch) => {
+    const events = batch.events.map((event) =>
+      event.path === '/a/n-0000000002'
+        ? eventWith(event, { stat: { ...event.stat, sequence: 1 } })
+        : event,
+    );
+    return { ...batch, events };
+  });
+  const bad = { ...history, truth: { ...history.truth, batches } };
+  expect(rulesOf(bad)).toContain('I18 sequence');
+  const seen = told(history, 9);
+  const outcome = { ...seen.outcome, path: '/a/n-0000000009' } as typeof seen.outcome;
+  const named = withOperation(history, 9, { seen: { ...seen, outcome } });
+  expect(rulesOf(named)).toContain('I18 sequence');
+});
+
+it('finds calls that end late or never', () => {
+  const made = good();
+  made.nowMs += 10_000;
+  const history = made.history();
+  expect(judge(history)).toEqual([]);
+  const { startMs } = history.operations[2]!;
+  const late = withOperation(history, 3, { endMs: startMs + 1_400 });
+  expect(rulesOf(late)).toContain('I21 deadline');
+  const open = withOperation(history, 4, { endMs: undefined, seen: undefined });
+  expect(rulesOf(open)).toEqual(['I21 deadline']);
+});

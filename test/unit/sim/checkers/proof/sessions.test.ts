@@ -1,0 +1,259 @@
+/** Sessions, what they own and what they hold: good histories pass, and each wrong one is found by its rule. */
+import { expect, it } from 'vitest';
+import type { CommandBody } from '../../../../../src/types/command.js';
+import { asRevision, asTerm } from '../../../../../src/types/ids.js';
+import { eventWith } from '../../../../support/event-with.js';
+import { bytes, create, rev, set, sid } from '../../../../support/tree/driver.js';
+import type { GrantRecord, History, SessionRecord } from '../../../../sim/checkers/history.js';
+import { judge } from '../../../../sim/checkers/index.js';
+import { Sample, withOperation } from '../../../../sim/checkers/proof/sample.js';
+
+const TIMEOUT_MS = 2_000;
+const GRACE_MS = 500;
+const rulesOf = (history: History) => [...new Set(judge(history).map(({ rule }) => rule))].sort();
+const get = (path: string) => ({ type: 'get', path }) as const;
+
+function expiry(made: Sample, session: number, cause: 'expiry' | 'grace'): CommandBody {
+  const lastRevision = rev(made.revision);
+  return {
+    kind: 'expireSession',
+    session: sid(session),
+    epoch: 1,
+    term: asTerm(1),
+    lastRevision,
+    cause,
+    keepsInstances: false,
+  };
+}
+
+/** Two ephemeral nodes of a session, which then ends so long after its last sign of life. */
+function ending(cause: 'expiry' | 'grace' | 'close', afterMs: number): Sample {
+  const made = new Sample();
+  made.change('a', create('/a'));
+  const session = made.open('w', {
+    timeoutMs: TIMEOUT_MS,
+    graceMs: cause === 'grace' ? GRACE_MS : 0,
+  });
+  const asking = { session, epoch: 1 };
+  made.change('w', create('/a/x', { nodeKind: 'ephemeral' }), { ...asking, seq: 1 });
+  made.change('w', create('/a/y', { nodeKind: 'ephemeral' }), { ...asking, seq: 2 });
+  if (cause === 'grace')
+    made.apply({ kind: 'detachSession', session: sid(session), epoch: 1, term: asTerm(1) });
+  made.nowMs = 1_000 + afterMs;
+  if (cause === 'close') made.change('w', { kind: 'closeSession' }, { ...asking, seq: 3 });
+  else made.apply(expiry(made, session, cause));
+  return made;
+}
+
+/** With its session changed; it was opened, and touched, in the first moments. */
+function withSession(made: Sample, change: Partial<SessionRecord>): History {
+  const history = made.history();
+  const [session] = history.sessions;
+  const touches = [{ sentMs: 1_000, ackedMs: 1_010 }];
+  return { ...history, sessions: [{ ...session!, touches, ...change }] };
+}
+
+it('accepts an end in time, and finds one that comes early', () => {
+  expect(judge(withSession(ending('expiry', TIMEOUT_MS), {}))).toEqual([]);
+  // The leader's clock may be ahead of the history's by half of a twentieth.
+  expect(judge(withSession(ending('expiry', TIMEOUT_MS / 1.024), {}))).toEqual([]);
+  const early = withSession(ending('expiry', TIMEOUT_MS / 1.026), {});
+  expect(rulesOf(early)).toEqual(['I11 session end']);
+  const touches = [{ sentMs: 2_000, ackedMs: 2_010 }];
+  const touched = withSession(ending('expiry', TIMEOUT_MS), { touches });
+  expect(rulesOf(touched)).toEqual(['I11 session end']);
+});
+
+it('finds a grace that nobody is due, that comes early, or of another connection', () => {
+  const closedAt = (atMs: number, epoch = 1) =>
+    rulesOf(withSession(ending('grace', 800), { closes: [{ atMs, epoch }] }));
+  expect(closedAt(1_800 - GRACE_MS)).toEqual([]);
+  expect(closedAt(1_800 - GRACE_MS, 0)).toEqual([]);
+  expect(closedAt(1_800 - GRACE_MS / 2)).toEqual(['I11 session end']);
+  expect(closedAt(1_800 - GRACE_MS, 7)).toEqual(['I11 session end']);
+  expect(rulesOf(withSession(ending('grace', 800), {}))).toEqual(['I11 session end']);
+  const none = withSession(ending('grace', 800), { graceMs: 0 });
+  expect(rulesOf(none)).toEqual(['I11 session end']);
+});
+
+it('finds a close that nobody asked for', () => {
+  const made = ending('close', 100);
+  expect(judge(withSession(made, {}))).toEqual([]);
+  const history = withSession(made, {});
+  const operations = history.operations.slice(0, -1);
+  expect(rulesOf({ ...history, operations })).toContain('I11 session end');
+});
+
+it('finds a client that is told of an end that did not come, or not yet', () => {
+  const told = (atMs: number) => ({ told: { atMs, cause: 'expired' } });
+  expect(judge(withSession(ending('expiry', TIMEOUT_MS), told(3_001)))).toEqual([]);
+  expect(rulesOf(withSession(ending('expiry', TIMEOUT_MS), told(2_900)))).toEqual(['S10 told']);
+  const made = new Sample();
+  made.open('w');
+  expect(rulesOf(withSession(made, told(2_000)))).toEqual(['S10 told']);
+});
+
+it('finds a client that learns of it after others can', () => {
+  const lost = (atMs: number) => ({
+    states: [
+      { state: 'CONNECTED', atMs: 1_010 },
+      { state: 'LOST', atMs },
+    ] as const,
+  });
+  const made = ending('expiry', TIMEOUT_MS);
+  expect(judge(withSession(made, lost(2_900)))).toEqual([]);
+  expect(rulesOf(withSession(made, lost(3_001)))).toEqual(['S13 lost in time']);
+  expect(judge(withSession(made, { ...lost(3_001), diedMs: 2_000 }))).toEqual([]);
+  // It stood still when the session expired, and never went on.
+  const still = { ...lost(9_000), standstills: [{ fromMs: 2_500, toMs: 6_000 }] };
+  expect(judge(withSession(made, { ...still, diedMs: 4_000 }))).toEqual([]);
+  expect(rulesOf(withSession(made, { ...still, diedMs: 8_000 }))).toEqual(['S13 lost in time']);
+  const ignorant = withSession(made, { states: [{ state: 'CONNECTED', atMs: 1_010 }] });
+  expect(rulesOf(ignorant)).toEqual(['S13 lost in time']);
+});
+
+it('finds nodes that outlive their session, and nodes made for one that is over', () => {
+  const history = withSession(ending('expiry', TIMEOUT_MS), {});
+  const batches = history.truth.batches.map((batch) =>
+    batch.events.length < 2 ? batch : { ...batch, events: batch.events.slice(1) },
+  );
+  const outliving = { ...history, truth: { ...history.truth, batches } };
+  expect(rulesOf(outliving)).toContain('I12 ephemerals');
+  const [, made] = history.truth.batches;
+  const [event] = made!.events;
+  const late = {
+    revision: asRevision(9),
+    events: [eventWith(event!, { path: '/a/z', revision: asRevision(9) })],
+  };
+  const after = [...history.truth.batches, late];
+  const undead = { ...history, truth: { ...history.truth, to: 9, batches: after } };
+  expect(rulesOf(undead)).toContain('I12 ephemerals');
+});
+
+it('finds an ephemeral node that goes for no reason that is one', () => {
+  const history = withSession(ending('expiry', TIMEOUT_MS), {});
+  const withCause = (cause: 'reap' | 'grace') => ({
+    ...history,
+    truth: {
+      ...history.truth,
+      batches: history.truth.batches.map(({ revision, events }) => ({
+        revision,
+        events: events.map((event) =>
+          event.type === 'deleted' ? eventWith(event, { cause }) : event,
+        ),
+      })),
+    },
+  });
+  expect(rulesOf(withCause('reap'))).toContain('I12 ephemerals');
+  expect(rulesOf(withCause('grace'))).toContain('I12 ephemerals');
+});
+
+it('finds a session that outlives its client', () => {
+  const made = new Sample();
+  made.open('w', { timeoutMs: TIMEOUT_MS });
+  made.nowMs = 20_000;
+  const dead = (diedMs: number, healedMs: number) => ({
+    ...withSession(made, { diedMs }),
+    healedMs,
+  });
+  expect(judge(dead(18_000, 2_000))).toEqual([]);
+  expect(judge(dead(2_000, 18_000))).toEqual([]);
+  expect(rulesOf(dead(5_000, 2_000))).toEqual(['I13 dead sessions']);
+});
+
+it('finds seqs out of order, and answers the other way round', () => {
+  const history = ending('expiry', TIMEOUT_MS).history();
+  const [, , third, fourth] = history.operations;
+  const swapped = { place: fourth!.place };
+  const other = { place: third!.place };
+  const around = withOperation(withOperation(history, 3, swapped), 4, other);
+  expect(rulesOf(around)).toContain('I15 first in first out');
+  const seqs = withOperation(withOperation(history, 3, { seq: 2 }), 4, { seq: 1 });
+  expect(rulesOf(seqs)).toContain('I15 first in first out');
+});
+
+it('finds a read behind what its session was shown, or behind its own changes', () => {
+  const made = new Sample();
+  const session = made.open('w');
+  made.change('w', create('/a', { data: bytes('1') }), { session, epoch: 1, seq: 1 });
+  made.read('w', get('/a'));
+  made.change('w', set('/a', '2'), { session, epoch: 1, seq: 2 });
+  made.read('w', get('/a'));
+  const history = made.history();
+  const isRead = { asked: { ...history.operations[2]!.asked, consistency: 'session' } } as const;
+  const inSession = [3, 5].reduce(
+    (all, id) => withOperation(all, id, { session, ...(isRead as object) }),
+    history,
+  );
+  expect(judge(inSession)).toEqual([]);
+  const { seen } = inSession.operations[2]!;
+  const bad = withOperation(inSession, 5, { seen });
+  expect(rulesOf(bad)).toEqual(['C4 floor', 'I15 first in first out']);
+  // Elsewhere it is nobody's floor.
+  expect(judge(withOperation(bad, 5, { seen, session: 0, client: 'v' }))).toEqual([]);
+});
+
+it('finds two results for one request', () => {
+  const made = new Sample();
+  const session = made.open('w');
+  made.change('w', create('/a'), { session, epoch: 1, seq: 1 });
+  made.change('w', create('/a'), { session, epoch: 1, seq: 1 });
+  const history = made.history();
+  const first = history.operations[1]!;
+  const good = withOperation(history, 3, { seen: first.seen });
+  expect(judge(good)).toEqual([]);
+  if (first.seen?.type !== 'outcome') throw new Error('not a change');
+  const seen = { ...first.seen, revision: 3 };
+  expect(rulesOf(withOperation(good, 3, { seen }))).toContain('I14 exactly once');
+});
+
+it('finds a request that was applied twice', () => {
+  const made = new Sample();
+  made.change('a', create('/a'));
+  const session = made.open('w');
+  made.change('w', create('/a/n-', { sequential: true }), { session, epoch: 1, seq: 1 });
+  made.driver.ask(create('/a/n-', { sequential: true }));
+  const history = made.history();
+  const entry = history.truth.entries!.at(-1)!;
+  const entries = [...history.truth.entries!, { ...entry, revision: 4 }];
+  const bad = { ...history, truth: { ...history.truth, entries, to: 4 } };
+  expect(rulesOf(bad)).toContain('C2 state machine');
+});
+
+const GRANT: GrantRecord = {
+  client: 'a',
+  resource: '/lock',
+  token: [5, 0],
+  grantedMs: 1_000,
+  releasedMs: 1_500,
+  lostMs: undefined,
+  uses: [{ atMs: 1_200, accepted: true }],
+};
+const NEXT: GrantRecord = {
+  ...GRANT,
+  client: 'b',
+  token: [5, 1],
+  grantedMs: 1_600,
+  releasedMs: undefined,
+  uses: [{ atMs: 1_700, accepted: true }],
+};
+
+function held(...grants: readonly GrantRecord[]): readonly string[] {
+  return rulesOf({ ...new Sample().history(), grants });
+}
+
+it('finds two holders at once, tokens that do not rise, and a register that errs', () => {
+  expect(held(GRANT, NEXT)).toEqual([]);
+  expect(held({ ...GRANT, releasedMs: undefined, lostMs: 1_550 }, NEXT)).toEqual([]);
+  expect(held({ ...GRANT, releasedMs: 1_650 }, NEXT)).toEqual(['I19 one holder']);
+  expect(held({ ...GRANT, releasedMs: undefined }, NEXT)).toEqual(['I19 one holder']);
+  expect(held({ ...GRANT, releasedMs: undefined }, { ...NEXT, resource: '/other' })).toEqual([]);
+  expect(held(GRANT, { ...NEXT, token: [4, 9], uses: [] })).toEqual(['I19 tokens']);
+  const late = { ...GRANT, uses: [{ atMs: 1_800, accepted: true }] };
+  expect(held(late, NEXT)).toEqual(['I19 register']);
+  const refused = { ...GRANT, uses: [{ atMs: 1_800, accepted: false }] };
+  expect(held(refused, NEXT)).toEqual([]);
+  expect(held(GRANT, { ...NEXT, uses: [{ atMs: 1_700, accepted: false }] })).toEqual([
+    'I19 register',
+  ]);
+});

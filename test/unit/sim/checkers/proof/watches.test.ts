@@ -1,0 +1,237 @@
+/** The promises of watches: a good watch passes, and each way in which one can be wrong is found by its rule. */
+import { expect, it } from 'vitest';
+import { asRevision } from '../../../../../src/types/ids.js';
+import { eventWith } from '../../../../support/event-with.js';
+import { bytes, create, remove, set } from '../../../../support/tree/driver.js';
+import type { History, WatchItem, WatchRecord } from '../../../../sim/checkers/history.js';
+import { judge } from '../../../../sim/checkers/index.js';
+import { Sample } from '../../../../sim/checkers/proof/sample.js';
+
+type Events = WatchItem & { readonly type: 'events' };
+
+/** Watches from a snapshot, from a revision, from now, of a node, of children and of all, over a few changes. */
+function good(): Sample {
+  const made = new Sample();
+  made.change('a', create('/a'));
+  made.change('a', create('/a/x', { data: bytes('1') }));
+  const session = made.open('w');
+  const watches = [
+    made.watch('w', { path: '/a', scope: 'children', start: 'snapshot', session }),
+    made.watch('w', { path: '/a', scope: 'subtree', start: 1, session }),
+    made.watch('w', { path: '/a/x', scope: 'node', start: 'now', session }),
+  ];
+  made.change('a', set('/a/x', '2'));
+  made.change('a', {
+    kind: 'transact',
+    guards: [],
+    operations: [create('/a/y'), create('/a/y/z'), set('/a/x', '3')],
+  });
+  const tell = () => {
+    for (const watch of watches.slice(0, 2)) watch.tell();
+  };
+  tell();
+  const asking = { session, epoch: 1, seq: 1, meanwhile: tell };
+  made.change('w', create('/a/v', { nodeKind: 'ephemeral' }), asking);
+  made.change('a', remove('/a/x'));
+  tell();
+  for (const { watch } of watches) watch.resumed(made.revision);
+  made.change('a', create('/a/x', { data: bytes('4') }));
+  tell();
+  return made;
+}
+
+const rulesOf = (history: History) => [...new Set(judge(history).map(({ rule }) => rule))].sort();
+
+/** The watch of children, with its items changed. */
+function withItems(change: (items: WatchItem[]) => void, more: Partial<WatchRecord> = {}): History {
+  const history = good().history();
+  const items = [...history.watches[0]!.items];
+  change(items);
+  return { ...history, watches: [{ ...history.watches[0]!, ...more, items }] };
+}
+
+/** Of the watch's items, the one of this revision. */
+function at(items: readonly WatchItem[], revision: number): number {
+  return items.findIndex((item) => item.type === 'events' && item.batch.revision === revision);
+}
+
+function withEvent(items: WatchItem[], revision: number, change: object): void {
+  const i = at(items, revision);
+  const item = items[i] as Events;
+  const [event, ...rest] = item.batch.events;
+  items[i] = { ...item, batch: { ...item.batch, events: [eventWith(event!, change), ...rest] } };
+}
+
+it('accepts good watches', () => {
+  expect(judge(good().history())).toEqual([]);
+  expect(judge(good().history({ isBlack: true }))).toEqual([]);
+  expect(judge(withItems(() => {}))).toEqual([]);
+});
+
+it('finds events and nodes of elsewhere', () => {
+  const bad = withItems((items) => withEvent(items, 4, { path: '/b' }));
+  expect(rulesOf(bad)).toContain('I16 filter');
+});
+
+it('finds what comes out of order', () => {
+  const swapped = withItems((items) => {
+    const [i, j] = [at(items, 4), at(items, 5)];
+    const [first, second] = [items[i] as Events, items[j] as Events];
+    items[i] = { ...first, batch: second.batch };
+    items[j] = { ...second, batch: first.batch };
+  });
+  expect(rulesOf(swapped)).toContain('I16 ordered');
+  const within = withItems((items) => {
+    const i = at(items, 5);
+    const { batch } = items[i] as Events;
+    items[i] = {
+      ...(items[i] as Events),
+      batch: { ...batch, events: [...batch.events].reverse() },
+    };
+  });
+  expect(rulesOf(within)).toContain('I16 ordered');
+});
+
+it('finds what is told twice', () => {
+  const bad = withItems((items) => void items.splice(at(items, 5), 0, items[at(items, 5)]!));
+  expect(rulesOf(bad)).toContain('I16 unique');
+});
+
+it('finds half a revision', () => {
+  const bad = withItems((items) => {
+    const i = at(items, 5);
+    const { batch } = items[i] as Events;
+    items[i] = { ...(items[i] as Events), batch: { ...batch, events: batch.events.slice(1) } };
+  });
+  expect(rulesOf(bad)).toContain('I16 atomic');
+});
+
+it('finds a bookmark before what it promises', () => {
+  const bad = withItems((items) => {
+    const i = items.findIndex(({ type }) => type === 'bookmark');
+    items.splice(at(items, 5), 0, ...items.splice(i, 1));
+  });
+  expect(rulesOf(bad)).toContain('I16 bookmarkable');
+});
+
+it('finds a new connection that goes on behind what was shown, or before a snapshot', () => {
+  const late = withItems((items) => {
+    const i = items.findIndex(({ type }) => type === 'resumed');
+    items.splice(at(items, 6), i - at(items, 6));
+  });
+  expect(rulesOf(late)).toContain('I16 resumable');
+  const blind = withItems((items) => {
+    const i = items.findIndex(({ type }) => type === 'resumed');
+    items[i] = { ...(items[i] as WatchItem & { type: 'resumed' }), revision: 0 };
+  });
+  expect(rulesOf(blind)).toEqual(expect.arrayContaining(['I16 resumable', 'I16 reliable']));
+});
+
+it('finds what is left out, and what is not as it was', () => {
+  const gap = withItems((items) => void items.splice(at(items, 4), 1));
+  expect(rulesOf(gap)).toContain('I16 reliable');
+  const other = withItems((items) => withEvent(items, 4, { data: bytes('5') }));
+  expect(rulesOf(other)).toContain('I16 reliable');
+  const cause = withItems((items) => withEvent(items, 4, { cause: 'expiry' }));
+  expect(rulesOf(cause)).toContain('I16 reliable');
+});
+
+it('finds a snapshot that is not the state, or skips without a word', () => {
+  const wrong = withItems((items) => {
+    items[0] = { ...(items[0] as WatchItem & { type: 'snapshot' }), nodes: [] };
+  });
+  expect(rulesOf(wrong)).toContain('I16 reliable');
+  const snapshot = (marked: boolean) =>
+    withItems((items) => {
+      const nodes = (items[0] as WatchItem & { type: 'snapshot' }).nodes;
+      const changed = nodes.map((node) => ({
+        ...node,
+        data: bytes('2'),
+        stat: {
+          ...node.stat,
+          version: 1,
+          modifyRevision: asRevision(4),
+          modifyTime: node.stat.modifyTime + 2_000,
+        },
+      }));
+      const { place, atMs } = items[at(items, 4)]!;
+      const shown = { place, atMs, type: 'snapshot', revision: 4, nodes: changed, marked } as const;
+      items.splice(at(items, 4), 1, shown);
+    });
+  expect(rulesOf(snapshot(true))).toEqual([]);
+  expect(rulesOf(snapshot(false))).toEqual(['I16 reliable']);
+});
+
+it('finds a snapshot of before', () => {
+  const bad = withItems((items) => {
+    const first = items[0] as WatchItem & { type: 'snapshot' };
+    items.splice(at(items, 5) + 1, 0, { ...first, marked: true });
+  });
+  expect(rulesOf(bad)).toContain('I16 ordered');
+});
+
+it('finds a deleted node that is not shown as it was last', () => {
+  const bad = withItems((items) => withEvent(items, 7, { data: bytes('2') }));
+  expect(rulesOf(bad)).toContain('I16 previous value');
+});
+
+it('finds what is called new and is not, and the other way round', () => {
+  const changed = withItems((items) => withEvent(items, 4, { type: 'created' }));
+  expect(rulesOf(changed)).toContain('I16 create flag');
+  const created = withItems((items) => withEvent(items, 8, { type: 'changed' }));
+  expect(rulesOf(created)).toContain('I16 create flag');
+});
+
+it('finds what is older than was asked for, bookmarks too', () => {
+  const watch = { ...good().history().watches[0]!, start: 100 };
+  const bookmark = watch.items.filter(({ type }) => type === 'bookmark');
+  for (const items of [watch.items, bookmark]) {
+    const history = { ...good().history(), watches: [{ ...watch, items }] };
+    expect(rulesOf(history)).toContain('I16 future revision');
+  }
+});
+
+it('lets a watch begin anew only from a revision that the cluster had not reached', () => {
+  const history = good().history();
+  const beginning = (start: number, startMs: number) => {
+    const [first, ...rest] = history.watches[0]!.items as [WatchItem & { type: 'snapshot' }];
+    const items = [{ ...first, marked: true }, ...rest];
+    return { ...history, watches: [{ ...history.watches[0]!, start, startMs, items }] };
+  };
+  const { revision, appliedMs } = history.truth.entries!.at(-1)!;
+  expect(rulesOf(beginning(100, appliedMs + 1))).toEqual([]);
+  expect(rulesOf(beginning(revision, appliedMs))).toEqual([]);
+  expect(rulesOf(beginning(revision, appliedMs + 1))).toContain('I16 future revision');
+});
+
+it('finds an event after an answer that had seen it, and a watch ahead of another', () => {
+  const answered = withItems((items) => {
+    const i = at(items, 5);
+    items[i] = { ...(items[i] as Events), place: 1_000 };
+  });
+  expect(rulesOf(answered)).toContain('W10 one order');
+  const history = good().history();
+  const [first, second] = history.watches;
+  const items = second!.items.map((item) =>
+    item.type === 'events' && item.batch.revision === 5 ? { ...item, place: 1_000 } : item,
+  );
+  const ahead = { ...history, operations: [], watches: [first!, { ...second!, items }] };
+  expect(rulesOf(ahead)).toContain('W10 one order');
+});
+
+it('finds a watch that was ended for being slow', () => {
+  expect(rulesOf(withItems(() => {}, { end: 'SESSION_EXPIRED' }))).toEqual([]);
+  expect(rulesOf(withItems(() => {}, { end: 'COMPACTED' }))).toEqual(['I17 end']);
+});
+
+it('finds a watch that is never told of the rest', () => {
+  const made = good();
+  const before = { ...made.history(), healedMs: made.nowMs };
+  made.nowMs += 10_000;
+  const after = { ...made.history(), healedMs: before.endMs };
+  const { watches } = after;
+  expect(judge({ ...after, watches: watches.slice(0, 2) })).toEqual([]);
+  expect(rulesOf({ ...after, watches: watches.slice(2) })).toEqual(['I21 told at last']);
+  const dead = watches.map((watch) => ({ ...watch, isComplete: false }));
+  expect(judge({ ...after, watches: dead })).toEqual([]);
+});

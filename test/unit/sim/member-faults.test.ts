@@ -1,0 +1,109 @@
+/**
+ * Goal: a change of the members that goes wrong halfway costs nothing: it is done or it is not, everywhere alike.
+ * Method: rows of the fault table in virtual time, each at the moment that matters.
+ */
+import { expect, test } from 'vitest';
+import type { MembershipAnswer, MembershipRequest } from '../../../src/types/membership.js';
+import { DamagedCluster } from '../../sim/damage.js';
+import type { SimMember } from '../../sim/sim-member.js';
+
+const WAIT_MS = 2_000;
+
+function ask(at: SimMember, request: MembershipRequest): { told?: MembershipAnswer } {
+  const asked: { told?: MembershipAnswer } = {};
+  at.changeMembers(request, (answer) => {
+    asked.told = answer;
+  });
+  return asked;
+}
+
+async function answerOf(
+  cluster: DamagedCluster,
+  request: MembershipRequest,
+): Promise<MembershipAnswer> {
+  await cluster.until('somebody leads', () => cluster.leader?.member?.core.raft.isReady === true);
+  const asked = ask(cluster.leader!, request);
+  await cluster.until('it is answered', () => asked.told !== undefined);
+  return asked.told!;
+}
+
+const act = (action: 'remove' | 'promote', name: string) =>
+  ({ action, name, isDryRun: false }) as const;
+
+function votersAt({ member }: SimMember): string {
+  const { voters } = member!.core.raft.configuration;
+  return voters.map(({ name }) => name).join();
+}
+
+test('H1: a newcomer that nobody reaches never votes, holds nobody up, and can be removed', async () => {
+  const cluster = await DamagedCluster.founded(21);
+  const lost = { id: cluster.add('r4').id, name: 'r4', peerAddress: 'nowhere:1' };
+  expect(
+    await answerOf(cluster, { action: 'join', member: lost, by: { who: 'member:r4', why: '' } }),
+  ).toMatchObject({
+    isSettled: false,
+  });
+  await cluster.write(50);
+  expect(votersAt(cluster.leader!)).toBe('r1,r2,r3');
+  expect(await answerOf(cluster, act('promote', 'r4'))).toMatchObject({ code: 'QUORUM_AT_RISK' });
+  expect(await cluster.change(cluster.leader!)).toMatchObject({ type: 'outcome' });
+  expect((await answerOf(cluster, act('remove', 'r4'))).code).toBeUndefined();
+  expect(cluster.leader!.member!.core.raft.configuration.learners).toEqual([]);
+  expect(cluster.problems).toEqual([]);
+});
+
+test('H2: of two that believe to lead, only the one with a majority changes the members', async () => {
+  const cluster = await DamagedCluster.founded(22);
+  const { world, network } = cluster;
+  const old = cluster.leader!;
+  const [one, other] = cluster.members.filter((sim) => sim !== old) as [SimMember, SimMember];
+  for (const { id } of [one, other]) {
+    network.cut(old.id, id);
+    network.cut(id, old.id);
+  }
+  const inVain = ask(old, act('remove', one.name));
+  const leads = () => [one, other].find(({ member }) => member?.core.raft.isReady);
+  await cluster.until('the others have a leader', () => leads() !== undefined);
+  const done = ask(leads()!, act('remove', old.name));
+  await cluster.until('it is answered', () => done.told !== undefined);
+  expect(done.told!.code).toBeUndefined();
+  // What came of the other, nobody can say yet; that it was done, least of all.
+  expect(inVain.told === undefined || inVain.told.code !== undefined).toBe(true);
+  for (const { id } of [one, other]) {
+    network.heal(old.id, id);
+    network.heal(id, old.id);
+  }
+  await cluster.until('it hears that it is removed', () => old.failure !== undefined);
+  expect(old.failure).toMatchObject({ code: 'REMOVED' });
+  expect([one, other].map(votersAt)).toEqual(Array(2).fill(`${one.name},${other.name}`));
+  expect([cluster.problems, world.nowMs() > WAIT_MS]).toEqual([[], true]);
+});
+
+/** From before anybody has heard of the change until all have it on disk. */
+const MOMENTS_MS = [0, 1, 2, 3, 5, 8];
+
+test.each(MOMENTS_MS)(
+  'H18: the leader dies %i ms after it was asked for a change, which holds or not',
+  async (afterMs) => {
+    const cluster = await DamagedCluster.founded(30 + afterMs);
+    const leader = cluster.leader!;
+    const gone = cluster.members.find((sim) => sim !== leader)!;
+    ask(leader, act('remove', gone.name));
+    await cluster.pass(afterMs);
+    leader.stop('power');
+    await cluster.pass(WAIT_MS);
+    leader.start();
+    const staying = cluster.members.filter((sim) => sim !== gone);
+    await cluster.until('somebody leads', () => cluster.leader?.member?.core.raft.isReady === true);
+    await cluster.pass(WAIT_MS);
+    expect(new Set(staying.map(votersAt)).size).toBe(1);
+    // Asked again it is done, if it was not.
+    const again = await answerOf(cluster, act('remove', gone.name));
+    expect([undefined, 'INVALID_ARGUMENT']).toContain(again.code);
+    await cluster.until('it hears of it', () => gone.failure !== undefined);
+    expect(new Set(staying.map(votersAt))).toEqual(
+      new Set([staying.map(({ name }) => name).join()]),
+    );
+    expect(cluster.problems).toEqual([]);
+  },
+);

@@ -1,0 +1,89 @@
+/**
+ * Goal: a member whose disk was put back from an old copy may have voted and acknowledged what it no longer knows:
+ * it takes part only when it has fetched that again. Method: copies of disks in virtual time, put back later.
+ */
+import { expect, test } from 'vitest';
+import { copyDisk, DamagedCluster, type DiskCopy, putBack } from '../../sim/damage.js';
+import type { SimMember } from '../../sim/sim-member.js';
+
+async function copied(sim: SimMember): Promise<DiskCopy> {
+  sim.stop('kill');
+  const copy = copyDisk(sim);
+  sim.start();
+  return copy;
+}
+
+test('a member with an old copy of its disk elects nobody who lacks what it once acknowledged', async () => {
+  const cluster = await DamagedCluster.founded(11);
+  const [behind, witness, restored] = cluster.members as [SimMember, SimMember, SimMember];
+  const copy = await copied(restored);
+  await cluster.write(20);
+  behind.stop('kill');
+  await cluster.write(100);
+  restored.stop('kill');
+  await putBack(cluster, restored, copy);
+  restored.start();
+  await cluster.until('it is told', () => restored.member?.core.parts.quarantine.isOn === true);
+  expect(restored.fencings).toBe(1);
+  witness.stop('kill');
+  behind.start();
+  await cluster.pass(5_000);
+  expect(cluster.leader).toBeUndefined();
+
+  witness.start();
+  await cluster.untilEqual();
+  expect(await cluster.change(restored)).toMatchObject({ type: 'outcome' });
+  expect([restored.fencings, cluster.problems]).toEqual([1, []]);
+});
+
+test('a member whose disk has lost a vote does not give it again', async () => {
+  const cluster = await DamagedCluster.founded(14);
+  const restored = cluster.members[2]!;
+  const copy = await copied(restored);
+  const deposed = cluster.leader!;
+  deposed.stop('kill');
+  await cluster.until('another leads', () => cluster.leader !== undefined);
+  deposed.start();
+  await cluster.untilEqual();
+  const { term } = cluster.leader!.member!.core.raft;
+  restored.stop('kill');
+  await putBack(cluster, restored, copy);
+  restored.start();
+  await cluster.until('it is told', () => restored.fencings === 1);
+  const fenced = cluster.said.find(({ fields }) => fields.event === 'member.fenced');
+  expect(fenced?.text).toContain(`term ${term}`);
+  await cluster.untilEqual();
+  expect(restored.member!.core.raft.term).toBeGreaterThanOrEqual(term);
+  expect([restored.fencings, cluster.problems]).toEqual([1, []]);
+});
+
+test('its requests are not taken for those of its earlier lives, though nobody remembers it', async () => {
+  const cluster = await DamagedCluster.founded(12);
+  const restored = cluster.members[2]!;
+  const copy = await copied(restored);
+  await cluster.until('it serves', () => restored.member?.core.hasQuorum === true);
+  expect(await cluster.change(restored)).toMatchObject({ type: 'outcome' });
+  await cluster.untilEqual();
+  for (const sim of cluster.members) sim.stop('kill');
+  await putBack(cluster, restored, copy);
+  await cluster.pass(1_000);
+  for (const sim of cluster.members) sim.start();
+  await cluster.until('it takes requests', () => restored.member !== undefined);
+  expect(await cluster.change(restored)).toMatchObject({ type: 'outcome' });
+  await cluster.untilEqual();
+  expect(cluster.problems).toEqual([]);
+});
+
+test('whoever lost nothing but the power is not taken for a copy', async () => {
+  const cluster = await DamagedCluster.founded(13);
+  for (let round = 0; round < 30; round++) {
+    const sim = cluster.world.random.pick(cluster.members);
+    await cluster.write(cluster.world.random.below(8));
+    sim.stop('power');
+    await cluster.pass(cluster.world.random.below(1_500));
+    sim.start();
+  }
+  await cluster.untilEqual();
+  expect(cluster.members.map(({ fencings }) => fencings)).toEqual([0, 0, 0]);
+  expect(cluster.problems).toEqual([]);
+});

@@ -1,0 +1,61 @@
+/**
+ * Goal: clients of the SDK go over to a cluster that takes the place of theirs, in virtual time, whatever the order in
+ * which its members come. Method: every member dies, and starts again without its disk and under another cluster's id,
+ * while one client follows the roll, and others are on it.
+ */
+import { expect, test } from 'vitest';
+import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
+import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
+import { Machine } from '../../sim/clients/sdk/machine.js';
+import { Cluster } from '../../sim/cluster.js';
+import { drawSwarm } from '../../sim/swarm.js';
+import { World } from '../../sim/world.js';
+
+const CALM = {
+  members: 3,
+  tuning: DEFAULT_TUNING,
+  raftLimits: RAFT_LIMITS_DEFAULT,
+  diskDelayMsMax: 1,
+  network: { floorMs: 0.2, meanMs: 0.4, loss: 0, repeat: 0, overtake: 0, silentDeath: 0 },
+  linksDiffer: false,
+};
+
+test.each([21, 22, 23, 24])('with seed %i', async (seed) => {
+  const world = new World(seed);
+  const cluster = new Cluster(world, { ...drawSwarm(world), ...CALM });
+  const pass = (ms: number): Promise<void> => world.run(ms, () => undefined);
+  const machine = (name: string): Machine =>
+    new Machine({ cluster, name, random: world.stream(name), timeoutMs: 2_000 });
+  const [caller, stays, leaves] = [machine('caller'), machine('stays'), machine('leaves')];
+  for (const member of cluster.members) member.start();
+  await pass(1_500);
+  const view = caller.client.discover('web');
+  const seen: string[] = [];
+  const ours = cluster.history;
+  view.subscribe(({ state, history, instances }) => {
+    const ids = instances.map(({ id }) => id);
+    seen.push(`${state} ${history === ours ? 'ours' : 'other'} ${ids}`);
+  });
+  const both = [stays, leaves].map(({ name, client }) =>
+    client.register('web', { address: '10.0.0.1', port: name.length }, { id: name }),
+  );
+  await pass(1_000);
+  await Promise.all(both);
+  expect(seen.at(-1)).toMatch(/^LIVE ours (stays,leaves|leaves,stays)$/);
+
+  cluster.replace('power');
+  leaves.die('vanish');
+  await pass(500 + world.stream('pause').below(4_000));
+  for (const member of cluster.members) {
+    member.start();
+    await pass(world.stream('between').below(600));
+  }
+  await pass(20_000);
+  expect(seen.at(-1)).toBe('LIVE other stays');
+  // What was known of the former never passes for the roll of the other.
+  expect(
+    seen.filter((each) => /^(LIVE|CONFIRMED_EMPTY) other/.test(each) && each.includes('leaves')),
+  ).toEqual([]);
+  expect(cluster.history).not.toBe(ours);
+  expect(caller.client.describe().history).toBe(cluster.history);
+});

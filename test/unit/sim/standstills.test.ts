@@ -1,0 +1,27 @@
+/**
+ * Goal: no client hangs while others write, however late everything comes. Method: a cluster in virtual time that loses
+ * a member while all processes stand still by turns, and clients whose calls end about when their answers come.
+ */
+import { expect, test } from 'vitest';
+import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
+import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
+import { clientNetOf } from '../../sim/clients/net/client-net.js';
+import { Cluster } from '../../sim/cluster.js';
+import { Standstills } from '../../sim/standstills.js';
+import { drawSwarm } from '../../sim/swarm.js';
+import { World } from '../../sim/world.js';
+
+const CALM = { members: 3, tuning: DEFAULT_TUNING, raftLimits: RAFT_LIMITS_DEFAULT };
+
+test('whoever writes all the time gets through when a newcomer does', async () => {
+  const world = new World(1);
+  const cluster = new Cluster(world, { ...drawSwarm(world), ...CALM, diskDelayMsMax: 1 });
+  clientNetOf(cluster);
+  cluster.slowDown();
+  for (const member of cluster.members) member.start();
+  await world.run(1_500);
+  const stop = new Standstills(cluster, world.stream('standstills')).start();
+  await world.run(12_000);
+  stop();
+  expect(cluster.problems).toEqual([]);
+});

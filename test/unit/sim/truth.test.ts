@@ -1,0 +1,58 @@
+/**
+ * Goal: the truth that histories are judged by is what the committed log comes to, and notices a state machine that
+ * breaks its own rules. Method: a log made by hand.
+ */
+import { describe, expect, it } from 'vitest';
+import { noopRun } from '../../../src/raft/log.js';
+import { Tree } from '../../../src/tree/tree.js';
+import { asIndex, asTerm } from '../../../src/types/ids.js';
+import type { Run } from '../../../src/types/log.js';
+import { create, entryBytes, openBody } from '../../support/tree/driver.js';
+import { TruthLog } from '../../sim/checkers/truth.js';
+
+describe('the truth', () => {
+  const entry = (index: number, bytes: Uint8Array, kind: Run['kind'] = 'command') => ({
+    ...{ index, term: 1, kind, time: 0, bytes, before: undefined },
+  });
+
+  it('is what the committed entries come to, one by one, whoever applied them first', () => {
+    const problems = [] as string[];
+    const truth = new TruthLog((text) => problems.push(text));
+    const { bytes } = noopRun({ first: asIndex(1), term: asTerm(1), time: 0 });
+    truth.add(entry(1, bytes, 'noop'));
+    truth.add(entry(2, entryBytes(create('/a'))));
+    truth.applied(2, 50);
+    const member = new Tree();
+    member.advance(asIndex(1));
+    expect(truth.digestAt(1)).toBe(member.digest());
+    expect(truth.digestAt(2)).not.toBe(member.digest());
+    const told = truth.upTo(truth.tree);
+    expect(told.entries).toMatchObject([{ revision: 2, appliedMs: 50, body: { path: '/a' } }]);
+    expect(told.batches).toMatchObject([{ revision: 2, events: [{ path: '/a' }] }]);
+    expect(told.final.map(({ path }) => path)).toEqual(['/', '/a']);
+    expect(truth.upTo(member).batches).toEqual([]);
+  });
+
+  it('has no node of a session that is gone (I12)', () => {
+    const problems = [] as string[];
+    const truth = new TruthLog((text) => problems.push(text));
+    truth.add(entry(1, entryBytes(openBody())));
+    const asking = { session: 1, epoch: 1 };
+    truth.add(entry(2, entryBytes(create('/a', { nodeKind: 'ephemeral' }), { ...asking, seq: 1 })));
+    truth.add(entry(3, entryBytes({ kind: 'closeSession' }, { ...asking, seq: 2 })));
+    expect(problems.join()).toBe('');
+    expect([...truth.ended]).toEqual([[1, 3]]);
+    // A state machine that forgets a node of the session that it ends.
+    const forgetful = new TruthLog((text) => problems.push(text));
+    const apply = forgetful.tree.apply.bind(forgetful.tree);
+    forgetful.tree.apply = (command, context) => {
+      const result = apply(command, context);
+      return command.body.kind === 'closeSession' ? { ...result, events: [] } : result;
+    };
+    forgetful.add(entry(1, entryBytes(openBody())));
+    const owned = create('/a', { nodeKind: 'ephemeral' });
+    forgetful.add(entry(2, entryBytes(owned, { ...asking, seq: 1 })));
+    forgetful.add(entry(3, entryBytes({ kind: 'closeSession' }, { ...asking, seq: 2 })));
+    expect(problems.join()).toMatch(/I12: \/a outlives its session, which ended at 3/);
+  });
+});

@@ -1,0 +1,93 @@
+/**
+ * Goal: the cluster version of a cluster that runs rises when its operator says so and every member knows the next, and
+ * until then each member goes back to the build that it had. Method: clusters in virtual time whose members know versions
+ * of their own: this build's, and the one after it.
+ */
+import { expect, test } from 'vitest';
+import { KNOWN_VERSION } from '../../../src/types/version.js';
+import { redact } from '../../support/redact.js';
+import { DamagedCluster } from '../../sim/damage.js';
+import type { SimMember } from '../../sim/sim-member.js';
+import { askUpgrade, BY } from '../../sim/upgrading.js';
+
+const [NOW, NEXT] = [KNOWN_VERSION, KNOWN_VERSION + 1];
+const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logKeptBytes: 0 };
+
+const versions = ({ members }: DamagedCluster) =>
+  members.map(({ member }) => member?.core.tree.version);
+
+async function exchange(cluster: DamagedCluster, sim: SimMember, known: number): Promise<void> {
+  sim.stop('kill');
+  sim.knownVersion = known;
+  sim.failure = undefined;
+  sim.start();
+  await cluster.until('it is back', () => cluster.leader !== undefined && sim.isUp);
+  await cluster.write(20);
+  await cluster.untilEqual();
+  // Long enough for whoever would raise the version.
+  await cluster.pass(1_200);
+}
+
+test('members are upgraded, go back, and are upgraded again: the version waits for the operator', async () => {
+  const cluster = await DamagedCluster.founded(11, { ...SHORT_LOG, knownVersion: NOW });
+  for (const known of [NEXT, NOW, NEXT]) {
+    for (const sim of cluster.members) {
+      await exchange(cluster, sim, known);
+      expect(versions(cluster)).toEqual([NOW, NOW, NOW]);
+    }
+  }
+  expect(await askUpgrade(cluster, { isDryRun: true })).toMatchObject({
+    code: undefined,
+    revision: 0,
+  });
+  await cluster.pass(1_000);
+  expect(versions(cluster)).toEqual([NOW, NOW, NOW]);
+
+  const { code, revision } = await askUpgrade(cluster);
+  expect([code, revision > 0]).toEqual([undefined, true]);
+  await cluster.write(20);
+  await cluster.untilEqual();
+  expect(versions(cluster)).toEqual([NEXT, NEXT, NEXT]);
+  const { entries } = cluster.leader!.member!.core.tree.audit({ before: 0 as never, limit: 1 });
+  expect(entries).toMatchObject([{ action: 'upgrade', subject: `${NEXT}`, ...BY, revision }]);
+  expect(cluster.problems).toEqual([]);
+});
+
+test('the version waits for a member that is not upgraded, or does not answer, and the operator hears of whom', async () => {
+  const cluster = await DamagedCluster.founded(12, { knownVersion: NOW });
+  const [one, two, three] = cluster.members as [SimMember, SimMember, SimMember];
+  expect(await askUpgrade(cluster)).toMatchObject({ code: undefined, revision: 0 });
+  for (const sim of [one, two]) await exchange(cluster, sim, NEXT);
+  const refusal = await askUpgrade(cluster);
+  expect(refusal).toMatchObject({ code: 'NEWER_VERSION', revision: 0 });
+  expect(redact(refusal.text, { version: /\b\d+/g })).toMatchInlineSnapshot(
+    `"cluster version <version> waits for members that do not know it: r3 runs an older build; upgrade, start or remove them first"`,
+  );
+  three.stop('kill');
+  await cluster.pass(4_000);
+  const { text } = await askUpgrade(cluster);
+  expect(redact(text, { version: /\b\d+/g })).toMatchInlineSnapshot(
+    `"cluster version <version> waits for members that do not know it: r3 does not answer; upgrade, start or remove them first"`,
+  );
+  expect(versions(cluster).slice(0, 2)).toEqual([NOW, NOW]);
+});
+
+test('where the operator wants no more questions it rises with the last upgrade, through changes of the leader', async () => {
+  const cluster = await DamagedCluster.founded(13, { knownVersion: NOW, ...SHORT_LOG });
+  const [one, two, three] = cluster.members as [SimMember, SimMember, SimMember];
+  await exchange(cluster, one, NEXT);
+  const { code, text } = await askUpgrade(cluster, { isAuto: true });
+  expect(code).toBeUndefined();
+  expect(redact(text, { version: /\b\d+/g })).toMatchInlineSnapshot(
+    `"the cluster version rises to <version> by itself once all members know it: r2 runs an older build, r3 runs an older build"`,
+  );
+  await exchange(cluster, two, NEXT);
+  expect(versions(cluster)).toEqual([NOW, NOW, NOW]);
+  await exchange(cluster, three, NEXT);
+  expect(versions(cluster)).toEqual([NEXT, NEXT, NEXT]);
+  // The last word counts.
+  expect((await askUpgrade(cluster)).text).toContain('`rollcall upgrade`');
+  for (const sim of cluster.members) await exchange(cluster, sim, NEXT + 1);
+  expect(versions(cluster)).toEqual([NEXT, NEXT, NEXT]);
+  expect(cluster.problems).toEqual([]);
+});

@@ -1,0 +1,124 @@
+/**
+ * Goal: members of two builds live in one cluster until all are upgraded, and one that is too old for what the
+ * others write stops before it misreads anything, and loses nothing. Method: clusters in virtual time whose
+ * members know cluster versions of their own.
+ */
+import { expect, test } from 'vitest';
+import { KNOWN_VERSION } from '../../../src/types/version.js';
+import { redact } from '../../support/redact.js';
+import { DamagedCluster } from '../../sim/damage.js';
+import type { SimMember } from '../../sim/sim-member.js';
+import { askUpgrade } from '../../sim/upgrading.js';
+
+/** This build's, and the one after it. */
+const [NOW, NEXT] = [KNOWN_VERSION, KNOWN_VERSION + 1];
+const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logKeptBytes: 0 };
+
+/** Three members, the last of which is of the older build, and an operator who wants no questions. */
+async function mixed(tuning: object = {}): Promise<[DamagedCluster, SimMember]> {
+  const cluster = new DamagedCluster(7, { ...tuning, knownVersion: NOW });
+  const [one, two, old] = cluster.members as [SimMember, SimMember, SimMember];
+  for (const member of [one, two]) member.knownVersion = NEXT;
+  for (const member of cluster.members) member.start();
+  await cluster.pass(3_000);
+  await askUpgrade(cluster, { isAuto: true });
+  return [cluster, old];
+}
+
+function restart(sim: SimMember, knownVersion: number): void {
+  sim.stop('kill');
+  sim.knownVersion = knownVersion;
+  sim.failure = undefined;
+  sim.start();
+}
+
+const versions = ({ members }: DamagedCluster) =>
+  members.map(({ member }) => member?.core.tree.version);
+
+/** Of the build of tomorrow, until the others write what only that can read; then down, and back with the old build. */
+async function left(tuning: object = {}): Promise<[DamagedCluster, SimMember]> {
+  const [cluster, old] = await mixed(tuning);
+  restart(old, NEXT);
+  const said = () => {
+    const core = cluster.leader?.member?.core;
+    return cluster.leader !== old && core?.peers.statuses.get(old.id)?.status.knownVersion === NEXT;
+  };
+  await cluster.until('it has said what it knows', said);
+  old.stop('kill');
+  await cluster.until('the version is raised without it', () => versions(cluster).includes(NEXT));
+  expect(old.isUp).toBe(false);
+  await cluster.write(60);
+  return [cluster, old];
+}
+
+const VERSIONS = {
+  next: new RegExp(`\\b${NEXT}\\b`, 'g'),
+  now: new RegExp(`\\b${NOW}\\b`, 'g'),
+  index: /\d+/g,
+};
+
+async function untilRefused(cluster: DamagedCluster, old: SimMember): Promise<string> {
+  await cluster.until('it has stopped', () => old.failure !== undefined);
+  expect(old.failure).toMatchObject({ code: 'NEWER_VERSION' });
+  const { message } = old.failure!;
+  old.stop('kill');
+  return message;
+}
+
+/** The others decide without it; as the newer build it has everything. */
+async function carriesOn(cluster: DamagedCluster, old: SimMember): Promise<void> {
+  await cluster.write(20);
+  expect(await cluster.change(cluster.leader!)).toMatchObject({ type: 'outcome' });
+  restart(old, NEXT);
+  await cluster.untilEqual();
+  expect(versions(cluster)).toEqual([NEXT, NEXT, NEXT]);
+  expect([old.fencings, cluster.problems]).toEqual([0, []]);
+}
+
+test('the version stays while one member does not know the next, and rises soon after its upgrade', async () => {
+  const [cluster, old] = await mixed();
+  await cluster.write(20);
+  expect(versions(cluster)).toEqual([NOW, NOW, NOW]);
+  restart(old, NEXT);
+  await cluster.until(
+    'all are raised',
+    () => versions(cluster).every((one) => one === NEXT),
+    5_000,
+  );
+  await cluster.write(20);
+  await cluster.untilEqual();
+  expect(cluster.problems).toEqual([]);
+});
+
+test('a member that is too old halts before the entry that it cannot read, and carries on once upgraded', async () => {
+  const [cluster, old] = await left();
+  restart(old, NOW);
+  const message = await untilRefused(cluster, old);
+  expect(redact(message, VERSIONS)).toMatchInlineSnapshot(
+    `"NEWER_VERSION: entry <index> needs cluster version <next>, and this build knows <now>"`,
+  );
+  await carriesOn(cluster, old);
+});
+
+test('a state that it cannot read is refused before it is installed, and is not taken for damage', async () => {
+  const [cluster, old] = await left(SHORT_LOG);
+  restart(old, NOW);
+  const message = await untilRefused(cluster, old);
+  expect(redact(message, VERSIONS)).toMatchInlineSnapshot(
+    `"NEWER_VERSION: the state of the others needs cluster version <next>, and this build knows <now>"`,
+  );
+  await carriesOn(cluster, old);
+});
+
+test('a member that goes back to an older build does not start, and its disk stays as it is', async () => {
+  for (const tuning of [{}, SHORT_LOG]) {
+    const cluster = await DamagedCluster.founded(7, { ...tuning, knownVersion: NEXT });
+    expect(versions(cluster)).toEqual([NEXT, NEXT, NEXT]);
+    await cluster.write(60);
+    const old = cluster.members.find((one) => one !== cluster.leader)!;
+    restart(old, NOW);
+    expect(await untilRefused(cluster, old)).toMatch(`on this disk needs cluster version ${NEXT}`);
+    expect(old.isUp).toBe(false);
+    await carriesOn(cluster, old);
+  }
+});

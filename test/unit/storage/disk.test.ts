@@ -1,0 +1,259 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { createFileDisk } from '../../../src/storage/file-disk.js';
+import { MemoryDisk } from '../../../src/storage/memory-disk.js';
+import type { Random } from '../../../src/types/ports.js';
+import { describeDisk } from '../contract/disk.js';
+
+describeDisk('the file disk', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'rollcall-disk-'));
+  return {
+    disk: createFileDisk(directory),
+    dispose: () => rm(directory, { recursive: true }),
+  };
+});
+
+describeDisk('the memory disk', async () => ({
+  disk: new MemoryDisk(),
+  dispose: async () => {},
+}));
+
+const always = (value: number): Random => ({ below: (bound) => Math.min(value, bound - 1) });
+const KEEP = always(0);
+const LOSE = always(1);
+const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
+
+/** One value is durable, and the next under way. */
+async function written(disk: MemoryDisk, value: number): Promise<void> {
+  const file = await disk.open('a', 'create');
+  await file.write(0, [bytes(value)]);
+  await disk.syncDirectory();
+  void file.write(0, [bytes(value + 1)]);
+}
+
+it('the memory disk shows what a crash would leave, and goes on as if nothing had been asked', async () => {
+  const disk = new MemoryDisk();
+  await written(disk, 0);
+  await disk.open('b', 'create');
+  const file = await disk.open('a', 'existing');
+  void file.write(0, [bytes(2)]);
+  const lost = disk.afterPowerLoss(LOSE);
+  const kept = disk.afterPowerLoss(KEEP);
+  expect([lost.contents('a'), lost.names]).toEqual([bytes(1), ['a']]);
+  expect([kept.contents('a'), kept.names]).toEqual([bytes(2), ['a', 'b']]);
+  lost.overwrite('a', bytes(9));
+  expect([disk.contents('a'), disk.names]).toEqual([bytes(2), ['a', 'b']]);
+  disk.crash(LOSE);
+  expect([disk.contents('a'), disk.names]).toEqual([bytes(1), ['a']]);
+});
+
+it('the memory disk puts nothing that a failed sync lost over what was made durable since', async () => {
+  const disk = new MemoryDisk();
+  await written(disk, 1);
+  const file = await disk.open('a', 'existing');
+  disk.faults = { fail: (what) => (what === 'sync' ? new Error('EIO') : undefined) };
+  await expect(file.write(0, [bytes(3)])).rejects.toThrow('EIO');
+  disk.faults = {};
+  await file.write(0, [bytes(7)]);
+  disk.crash(KEEP);
+  expect(disk.contents('a')).toEqual(bytes(7));
+});
+
+describe('the memory disk after a crash', () => {
+  it('has what was synced, and may have lost the rest', async () => {
+    const lost = new MemoryDisk();
+    await written(lost, 1);
+    lost.crash(LOSE);
+    expect(lost.contents('a')).toEqual(bytes(1));
+    const kept = new MemoryDisk();
+    await written(kept, 1);
+    kept.crash(KEEP);
+    expect(kept.contents('a')).toEqual(bytes(2));
+  });
+
+  it('tears a write by sectors', async () => {
+    const disk = new MemoryDisk();
+    const file = await disk.open('a', 'create');
+    await disk.syncDirectory();
+    void file.write(100, [new Uint8Array(1000).fill(1)]);
+    const answers = [2, 1, 0, 1];
+    disk.crash({ below: () => answers.shift()! });
+    const left = disk.contents('a');
+    expect(left.length).toBe(1024);
+    expect([left[100], left[511], left[512], left[1023]]).toEqual([0, 0, 1, 1]);
+  });
+
+  it('may have forgotten names that were not synced', async () => {
+    const disk = new MemoryDisk();
+    await written(disk, 1);
+    await disk.rename('a', 'b');
+    disk.crash(LOSE);
+    expect(await disk.list()).toEqual(['a']);
+    await disk.rename('a', 'b');
+    disk.crash(KEEP);
+    expect(await disk.list()).toEqual(['b']);
+    await disk.remove('b');
+    await disk.syncDirectory();
+    disk.crash(LOSE);
+    expect(await disk.list()).toEqual([]);
+  });
+
+  it('keeps what became durable over something that a sync failed over', async () => {
+    for (const chance of [KEEP, LOSE, always(2), always(3)]) {
+      let failing = true;
+      const fail = (operation: string) =>
+        operation === 'sync' && failing ? new Error('EIO') : undefined;
+      const disk = new MemoryDisk({ faults: { fail } });
+      const file = await disk.open('a', 'create');
+      await file.write(0, [bytes(1, 1, 1, 1)]).catch(() => {});
+      failing = false;
+      await disk.syncDirectory();
+      await file.write(1, [bytes(7, 7)]);
+      disk.crash(chance);
+      expect([...disk.contents('a')].slice(1, 3)).toEqual([7, 7]);
+    }
+  });
+
+  it('never makes durable what a failed sync covered', async () => {
+    let failing = true;
+    const fault = (operation: string): Error | undefined =>
+      operation === 'sync' && failing ? new Error('EIO') : undefined;
+    const disk = new MemoryDisk({ faults: { fail: fault } });
+    const file = await disk.open('a', 'create');
+    await disk.syncDirectory();
+    await expect(file.write(0, [bytes(1)])).rejects.toThrow('EIO');
+    failing = false;
+    await file.write(1, [bytes(2)]);
+    expect(await file.read(0, 2)).toEqual(bytes(1, 2));
+    disk.crash(LOSE);
+    expect(disk.contents('a')).toEqual(bytes(0, 2));
+  });
+
+  it('never answers whoever held it before', async () => {
+    const disk = new MemoryDisk();
+    const file = await disk.open('a', 'create');
+    let answered = false;
+    const note = (): void => {
+      answered = true;
+    };
+    file.write(0, [bytes(1)]).then(note, note);
+    disk.crash(KEEP);
+    file.write(0, [bytes(1)]).then(note, note);
+    disk.crash(KEEP);
+    await disk.list();
+    await disk.list();
+    expect(answered).toBe(false);
+  });
+
+  it('completes when the scheduler says so', async () => {
+    const held: (() => void)[] = [];
+    const disk = new MemoryDisk({ schedule: (_, complete) => held.push(complete) });
+    const opening = disk.open('a', 'create');
+    expect(held.length).toBe(1);
+    held.shift()!();
+    const file = await opening;
+    const writing = file.write(0, [bytes(1)]);
+    held.shift()!();
+    await Promise.resolve();
+    held.shift()!();
+    await writing;
+    expect(held.length).toBe(0);
+  });
+});
+
+describe('the memory disk that lies', () => {
+  const sector = (value: number) => new Uint8Array(512).fill(value);
+
+  /** Three sectors, the second of which goes where `place` says. */
+  async function threeSectors(place: number | 'nowhere', count = 3) {
+    const disk = new MemoryDisk({
+      faults: { misplace: ({ offset }) => (offset === 512 ? place : undefined) },
+    });
+    const file = await disk.open('a', 'create');
+    await disk.syncDirectory();
+    for (let i = 0; i < count; i++) {
+      await file.write(i * 512, [sector(i + 1)]);
+    }
+    return { disk, file };
+  }
+  const firstBytes = (disk: MemoryDisk) => {
+    const found = disk.contents('a');
+    return Array.from({ length: found.length / 512 }, (_, i) => found[i * 512]);
+  };
+
+  it('shows what was written until the page cache is gone, and then what the device made of it', async () => {
+    for (const end of ['kill', 'crash'] as const) {
+      const { disk } = await threeSectors('nowhere');
+      expect(firstBytes(disk)).toEqual([1, 2, 3]);
+      disk[end](KEEP);
+      expect(firstBytes(disk)).toEqual([1, 0, 3]);
+    }
+    const { disk } = await threeSectors(0);
+    disk.kill();
+    expect(firstBytes(disk)).toEqual([2, 0, 3]);
+  });
+
+  it('keeps what was not synced through a kill that shows a lie', async () => {
+    const { disk, file } = await threeSectors('nowhere');
+    void file.write(1536, [sector(4)]);
+    disk.kill();
+    expect(firstBytes(disk)).toEqual([1, 0, 3, 4]);
+    disk.crash(LOSE);
+    expect(firstBytes(disk)).toEqual([1, 0, 3]);
+  });
+
+  it('never lies about the last write of a file, which nothing could tell', async () => {
+    for (const end of ['kill', 'crash'] as const) {
+      const { disk } = await threeSectors('nowhere', 2);
+      disk[end](KEEP);
+      expect(firstBytes(disk)).toEqual([1, 2]);
+    }
+  });
+
+  it('gives a reader what its faults make of the bytes', async () => {
+    const { disk, file } = await threeSectors('nowhere');
+    const seen: unknown[] = [];
+    disk.faults = {
+      misread: (span, found) => {
+        seen.push(span);
+        return found.map((byte) => byte ^ 1);
+      },
+    };
+    expect((await file.read(1024, 600))[0]).toBe(2);
+    expect(seen).toEqual([{ name: 'a', offset: 1024, length: 512 }]);
+    expect(firstBytes(disk)).toEqual([1, 2, 3]);
+  });
+
+  it('does a write that fails in part', async () => {
+    const disk = new MemoryDisk();
+    const file = await disk.open('a', 'create');
+    disk.faults = {
+      fail: (operation) => (operation === 'write' ? new Error('ENOSPC') : undefined),
+    };
+    await expect(file.write(0, [sector(1), sector(2)])).rejects.toThrow('ENOSPC');
+    disk.faults = {};
+    expect(firstBytes(disk)).toEqual([1]);
+  });
+});
+
+describe('the memory disk and sizes', () => {
+  it('may keep the size of a file without its bytes', async () => {
+    const disk = new MemoryDisk();
+    await written(disk, 1);
+    const file = await disk.open('a', 'existing');
+    void file.write(0, [new Uint8Array(1000).fill(9)]);
+    disk.crash(always(3));
+    const found = disk.contents('a');
+    expect([found.length, found[0], Math.max(...found.subarray(1))]).toEqual([1000, 2, 0]);
+  });
+
+  it('may have emptied a file that was being created again', async () => {
+    const disk = new MemoryDisk();
+    await written(disk, 1);
+    await disk.open('a', 'create');
+    disk.crash(KEEP);
+    expect(disk.contents('a')).toEqual(bytes());
+  });
+});

@@ -1,0 +1,145 @@
+import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { createLevelDatabases } from '../../../src/storage/level-state-database.js';
+import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
+import {
+  decodeStoredMeta,
+  encodeStoredMeta,
+  StateDamage,
+} from '../../../src/storage/state-database.js';
+import { collect, describeStateDatabases, metaAt, rowOf } from '../../support/contract/state-database.js';
+
+describeStateDatabases('LevelDB', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'rollcall-state-'));
+  return {
+    databases: createLevelDatabases(directory),
+    dispose: () => rm(directory, { recursive: true }),
+  };
+});
+
+describeStateDatabases('the memory state', async () => ({
+  databases: new MemoryStateDatabases(),
+  dispose: async () => {},
+}));
+
+describe('the memory state after a crash', () => {
+  it('has every durable batch and a prefix of the others', async () => {
+    for (const [kept, keys] of [
+      [0, [1]],
+      [1, [1, 2]],
+      [2, [1, 2, 3]],
+    ] as const) {
+      const databases = new MemoryStateDatabases();
+      const state = await databases.open('state-1', 'create');
+      await state.write([{ puts: [rowOf([1])], deletes: [] }], {
+        durable: true,
+        meta: metaAt(1),
+      });
+      await state.write([{ puts: [rowOf([2])], deletes: [] }], { durable: false });
+      await state.write([{ puts: [rowOf([3])], deletes: [] }], { durable: false });
+      databases.crash({ below: () => kept });
+      const again = await databases.open('state-1', 'existing');
+      expect((await collect(again.rows())).map(([key]) => key[0])).toEqual(keys);
+    }
+  });
+});
+
+describe('the description of a checkpoint', () => {
+  it('is not taken for another one, whichever bit of it is flipped', () => {
+    const stored = encodeStoredMeta(metaAt(1_000));
+    expect(decodeStoredMeta(stored)).toEqual(metaAt(1_000));
+    for (let bit = 0; bit < stored.length * 8; bit++) {
+      const flipped = stored.slice();
+      flipped[bit >> 3]! ^= 1 << (bit & 7);
+      expect(() => decodeStoredMeta(flipped)).toThrow(StateDamage);
+    }
+    for (let length = 0; length < stored.length; length++)
+      expect(() => decodeStoredMeta(stored.subarray(0, length))).toThrow(StateDamage);
+  });
+});
+
+describe('the memory state with faults', () => {
+  const put = (...keys: number[]) => ({ puts: keys.map((key) => rowOf([key])), deletes: [] });
+  const keysOf = async (databases: MemoryStateDatabases) => {
+    const state = await databases.open('state-1', 'existing');
+    return (await collect(state.rows())).map(([key]) => key[0]);
+  };
+
+  it('may keep or forget what a failed write brought, as a whole', async () => {
+    for (const [end, kept, keys] of [
+      ['kill', 0, [1]],
+      ['crash', 0, [1]],
+      ['crash', 1, [1, 2, 3]],
+    ] as const) {
+      const databases = new MemoryStateDatabases();
+      const state = await databases.open('state-1', 'create');
+      await state.write([put(1)], { durable: true });
+      databases.faults = { fail: () => new Error('EIO') };
+      await expect(state.write([put(2, 3)], { durable: true })).rejects.toThrow('EIO');
+      databases.faults = {};
+      databases[end]({ below: () => kept });
+      expect(await keysOf(databases)).toEqual(keys);
+    }
+  });
+
+  it('gives a reader what its faults make of the rows', async () => {
+    const databases = new MemoryStateDatabases();
+    const state = await databases.open('state-1', 'create');
+    await state.write([put(1, 2)], { durable: true });
+    databases.faults = { misread: (_, rows) => rows.slice(1) };
+    expect(await keysOf(databases)).toEqual([2]);
+    const view = await state.view();
+    expect((await view.read(undefined, 1000)).rows).toHaveLength(1);
+  });
+
+  it('can be damaged row by row, its description too', async () => {
+    const databases = new MemoryStateDatabases();
+    const state = await databases.open('state-1', 'create');
+    await state.write([put(1, 2)], { durable: true, meta: metaAt(1) });
+    const rows = databases.contents('state-1');
+    expect(rows.map(([key]) => [...key])).toEqual([[], [1], [2]]);
+    databases.overwrite('state-1', rows.slice(0, 2));
+    expect(await keysOf(databases)).toEqual([1]);
+    databases.overwrite('state-1', [[rows[0]![0], Uint8Array.of(255)]]);
+    const again = await databases.open('state-1', 'existing');
+    await expect(again.view()).rejects.toMatchObject({ name: 'StateDamage' });
+  });
+});
+
+describe('LevelDB damage', () => {
+  let directory: string;
+  beforeEach(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'rollcall-state-'));
+    const state = await createLevelDatabases(directory).open('state-1', 'create');
+    await state.write([{ puts: [rowOf([1])], deletes: [] }], { durable: true });
+    await state.settle();
+    await state.close();
+  });
+  afterEach(() => rm(directory, { recursive: true }));
+
+  it.each([
+    ['CURRENT', 'remove'],
+    ['CURRENT', 'scramble'],
+    ['MANIFEST', 'remove'],
+    ['MANIFEST', 'scramble'],
+  ])('in %s is told from other failures (%s)', async (prefix, how) => {
+    const path = join(directory, 'state-1');
+    const name = (await readdir(path)).find((one) => one.startsWith(prefix))!;
+    if (how === 'remove') await rm(join(path, name));
+    else await writeFile(join(path, name), 'nothing that LevelDB wrote');
+    const opening = createLevelDatabases(directory).open('state-1', 'existing');
+    await expect(opening).rejects.toMatchObject({ name: 'StateDamage' });
+  });
+
+  it('is not suspected when another holds the directory', async () => {
+    const databases = createLevelDatabases(directory);
+    const state = await databases.open('state-1', 'existing');
+    await expect(databases.open('state-1', 'existing')).rejects.toMatchObject({
+      name: 'Error',
+      cause: { cause: { code: 'LEVEL_LOCKED' } },
+    });
+    await state.close();
+  });
+});

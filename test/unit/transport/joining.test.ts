@@ -1,0 +1,62 @@
+/** Goal: a newcomer that nobody could reach is told so, rather than waited for. Method: the answer alone. */
+import { status } from '@grpc/grpc-js';
+import { expect, test } from 'vitest';
+import { answerJoin } from '../../../src/transport/joining.js';
+import { firstHistory } from '../../../src/types/history.js';
+import type { MembershipRequest } from '../../../src/types/membership.js';
+import { CLUSTER, Recorder } from '../../support/contract/transport.js';
+import { mentioning } from '../../support/errors.js';
+
+test.each([
+  ['r 2', 'r2', 'r2:8656'],
+  ['r2\u001b[2J', 'r2', 'r2:8656'],
+  ['r'.repeat(64), 'r2', 'r2:8656'],
+  ['r2', 'r2', 'r2'],
+  ['r2', 'r2', 'r2:99999'],
+])('%j, %s at %s is no member', (name, memberId, peerAddress) => {
+  const codes: unknown[] = [];
+  const handler = new Recorder();
+  handler.changeMembers = () => void codes.push('asked');
+  const request = { name, memberId, peerAddress, clusterId: CLUSTER, generation: 1, mark: '' };
+  const asked = { from: '127.0.0.1:1', proof: undefined, history: firstHistory(CLUSTER), handler };
+  answerJoin(request, asked, (error) => codes.push(error?.code));
+  expect(codes).toEqual([status.INVALID_ARGUMENT]);
+});
+
+test.each([
+  ['the join secret', 'as member:r4'],
+  [undefined, 'r4 as ip:10.0.0.2'],
+])('the audit hears who joins, and by which proof: %s', (proof, signed) => {
+  const asked: MembershipRequest[] = [];
+  const handler = new Recorder();
+  handler.changeMembers = (request: MembershipRequest) => void asked.push(request);
+  const who = { name: 'r4', memberId: 'r4', peerAddress: 'r4:8656', clusterId: CLUSTER };
+  const terms = { from: '::ffff:10.0.0.2:4000', proof, history: firstHistory(CLUSTER), handler };
+  answerJoin({ ...who, generation: 1, mark: '' }, terms, () => {});
+  expect(asked).toMatchObject([{ action: 'join', by: { who: signed } }]);
+  expect((asked[0] as { by?: { why: string } }).by?.why).toMatchSnapshot();
+});
+
+test.each([
+  ['10.0.0.2:4000', '127.0.0.1:8656', true],
+  ['[fd00::2]:4000', 'localhost:8656', true],
+  ['10.0.0.2:4000', '10.0.0.2:8656', false],
+  ['10.0.0.2:4000', 'r2:8656', false],
+  ['127.0.0.1:4000', '127.0.0.1:8656', false],
+  ['::ffff:127.0.0.1:4000', '127.0.0.1:8656', false],
+])('from %s a newcomer at %s: refused %s', (from, peerAddress, isRefused) => {
+  const history = firstHistory(CLUSTER);
+  const said: string[] = [];
+  const handler = new Recorder();
+  const who = { name: 'r2', memberId: 'r2', peerAddress, clusterId: CLUSTER };
+  answerJoin(
+    { ...who, generation: 1, mark: '' },
+    { from, proof: undefined, history, handler },
+    (error) => {
+      expect(error).toMatchObject({ code: status.INVALID_ARGUMENT });
+      said.push(String(error?.details));
+    },
+  );
+  const why = mentioning('r2', peerAddress, '--listen');
+  expect(said).toEqual(isRefused ? [why] : []);
+});

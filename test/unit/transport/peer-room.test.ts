@@ -1,0 +1,42 @@
+/** Goal: whoever floods the port for members is in nobody's way but its own. Method: connections without a network. */
+import { EventEmitter } from 'node:events';
+import type { Socket } from 'node:net';
+import { expect, test } from 'vitest';
+import { PeerRoom } from '../../../src/transport/peer-server.js';
+import { PEER_CONNECTIONS_MAX } from '../../../src/types/limits.js';
+
+class Connection extends EventEmitter {
+  readonly remoteAddress: string;
+  readonly remotePort: number;
+  destroyed = false;
+
+  constructor(host: string, port: number) {
+    super();
+    this.remoteAddress = host;
+    this.remotePort = port;
+  }
+
+  destroy(): void {
+    this.destroyed = true;
+    this.emit('close');
+  }
+}
+
+test('of those who have proven nothing the oldest of the most numerous host gives way', () => {
+  const room = new PeerRoom();
+  const enter = (host: string, port: number): Connection => {
+    const connection = new Connection(host, port);
+    room.add(connection as unknown as Socket);
+    return connection;
+  };
+  const member = enter('10.0.0.2', 1);
+  const flood = Array.from({ length: 3 * PEER_CONNECTIONS_MAX }, (_, i) => enter('10.0.0.9', i));
+  const later = enter('10.0.0.3', 1);
+  const left = flood.filter(({ destroyed }) => !destroyed);
+  expect([member.destroyed, later.destroyed, left.length]).toEqual([
+    false,
+    false,
+    PEER_CONNECTIONS_MAX - 2,
+  ]);
+  expect(left[0]).toBe(flood.at(-left.length));
+});

@@ -1,0 +1,321 @@
+/**
+ * Frames, the queue of a peer and its outlet, without sockets: what goes first, what is cut, what is dropped, and
+ * how much a heartbeat can find ahead of it.
+ */
+import fc from 'fast-check';
+import { describe, expect, it, vi } from 'vitest';
+import {
+  type EndWord,
+  encodeEnd,
+  encodeFrame,
+  type Frame,
+  type FrameKind,
+  FrameReader,
+  PieceJoiner,
+  PREFACE,
+} from '../../../src/transport/link/frame.js';
+import { Inlet, type InletHandler, Outlet, SendQueue } from '../../../src/transport/link/wire.js';
+import { encodePayloads } from '../../../src/transport/transport.js';
+import {
+  PEER_BULK_QUEUE_BYTES_MAX,
+  PEER_CHUNK_BYTES,
+  PEER_FRAME_BYTES_MAX,
+  PEER_TAKEN_BYTES,
+  PEER_WINDOW_BYTES,
+} from '../../../src/types/limits.js';
+import type { PeerMessage } from '../../../src/types/peer.js';
+import { forward, heartbeat, memberId } from '../../support/contract/transport.js';
+import { collect } from '../../support/collect.js';
+
+const A = memberId('a');
+const B = memberId('b');
+
+/** Takes what is written and lets the test say when the system has it, and when the other side has read it. */
+class SlowSink {
+  readonly frames: Frame[] = [];
+  bytes = 0;
+  readonly #waiting: (() => void)[] = [];
+  readonly #reader = new FrameReader((frame) => void this.frames.push(frame));
+
+  constructor() {
+    this.#reader.push(PREFACE);
+  }
+
+  write(frames: Buffer, written?: () => void): void {
+    this.bytes += frames.length;
+    this.#reader.push(frames);
+    if (written !== undefined) this.#waiting.push(written);
+  }
+
+  /** Everything handed over so far has left. */
+  settle(): void {
+    for (const written of this.#waiting.splice(0)) written();
+  }
+
+  /** The other side reads, and says so, until nothing more comes. */
+  readAll(outlet: Outlet): void {
+    for (let before = -1; before < this.bytes; ) {
+      before = this.bytes;
+      outlet.taken(this.bytes);
+    }
+  }
+}
+
+const SILENT: InletHandler = {
+  hello: () => undefined,
+  messages: () => expect.fail('delivered'),
+  ping: () => {},
+  pong: () => {},
+  taken: () => {},
+  end: () => {},
+};
+const HELLO = encodeFrame('hello', [Uint8Array.of(0, 1, 97, 0, 1)]);
+
+function greeted(handler: Partial<InletHandler> = {}): Inlet {
+  const inlet = new Inlet({ ...SILENT, ...handler });
+  expect(inlet.push(Buffer.concat([PREFACE, HELLO]))).toBeUndefined();
+  return inlet;
+}
+
+function read(frames: readonly Frame[]): PeerMessage[] {
+  const messages: PeerMessage[] = [];
+  const inlet = greeted({ messages: (more) => messages.push(...more) });
+  for (const { kind, payload } of frames)
+    expect(inlet.push(encodeFrame(kind, [payload]))).toBeUndefined();
+  return messages;
+}
+
+/** What a reader makes of the bytes, in pieces of that size. */
+function cut(bytes: Uint8Array, size = bytes.length): { frames: Frame[]; problem?: string } {
+  const frames: Frame[] = [];
+  const reader = new FrameReader((frame) => void frames.push(frame));
+  for (const piece of [PREFACE, bytes])
+    for (let at = 0; at < piece.length; at += size) {
+      const problem = reader.push(piece.subarray(at, at + size));
+      if (problem !== undefined) return { frames, problem };
+    }
+  return { frames };
+}
+
+/** What is free is given back by another thread, a moment after it was found. Tests before this one may hold some too. */
+function heldBuffers(check: (bytes: number) => void): Promise<void> {
+  return vi.waitFor(
+    () => {
+      collect();
+      check(process.memoryUsage().arrayBuffers);
+    },
+    { timeout: 10_000, interval: 50 },
+  );
+}
+
+describe('frames', () => {
+  it('come back as they went, in whatever pieces they arrive', () => {
+    const payloads = fc.array(fc.uint8Array({ maxLength: 3_000 }), { maxLength: 5 });
+    fc.assert(
+      fc.property(payloads, fc.integer({ min: 1, max: 4_000 }), (sent, size) => {
+        const bytes = sent.map((each) =>
+          encodeFrame('messages', [each.subarray(0, 5), each.subarray(5)]),
+        );
+        const { frames, problem } = cut(Buffer.concat(bytes), size);
+        expect(problem).toBeUndefined();
+        expect(frames.map(({ payload }) => Buffer.from(payload))).toEqual(
+          sent.map((each) => Buffer.from(each)),
+        );
+      }),
+    );
+  });
+
+  it('are refused when any bit was flipped on the way, at once or with the next', () => {
+    const next = encodeFrame('ping');
+    const bytes = encodeFrame('messages', [Uint8Array.from({ length: 60 }, (_, i) => i)]);
+    for (let bit = 0; bit < bytes.length * 8; bit++) {
+      const damaged = Buffer.concat([bytes, next]);
+      damaged[bit >> 3]! ^= 1 << (bit & 7);
+      expect(cut(damaged), `bit ${bit}`).toEqual({ frames: [], problem: expect.any(String) });
+    }
+  });
+
+  it('are refused when they are longer than any member writes', () => {
+    const long = encodeFrame('messages', [new Uint8Array(PEER_CHUNK_BYTES + 1)]);
+    expect(cut(long.subarray(0, 4)).problem).toMatchInlineSnapshot(
+      `"a frame was damaged on the way"`,
+    );
+  });
+
+  it('hold none of the memory that they came in', async () => {
+    const reader = new FrameReader(() => undefined);
+    const bytes = encodeFrame('messages', [new Uint8Array(100)]);
+    const before = process.memoryUsage().arrayBuffers;
+    const readers = Array.from({ length: 200 }, () => new FrameReader(() => undefined));
+    for (const each of [reader, ...readers]) {
+      const chunk = new Uint8Array(2 ** 22);
+      chunk.set(PREFACE);
+      chunk.set(bytes, PREFACE.length);
+      each.push(chunk.subarray(0, PREFACE.length + 50));
+    }
+    await heldBuffers((bytes) => expect(bytes - before).toBeLessThan(2 ** 25));
+    expect(readers).toHaveLength(200);
+  });
+
+  it('in pieces are held no longer than a message may be', () => {
+    const joiner = new PieceJoiner();
+    const piece = new Uint8Array(PEER_FRAME_BYTES_MAX / 4);
+    for (let i = 0; i < 4; i++) expect(joiner.push(piece, false)).toBeUndefined();
+    expect(joiner.push(Uint8Array.of(1), false)).toBe('tooLong');
+  });
+
+  it('in pieces hold none of the memory that they came in', async () => {
+    const joiner = new PieceJoiner();
+    const before = process.memoryUsage().arrayBuffers;
+    for (let i = 0; i < 1000; i++)
+      joiner.push(new Uint8Array(4 * 2 ** 20).subarray(0, i % 2), false);
+    await heldBuffers((bytes) => expect(bytes - before).toBeLessThan(2 ** 25));
+    expect(joiner.push(Uint8Array.of(1), true)).toHaveLength(501);
+  });
+});
+
+describe('inlet', () => {
+  it('delivers nothing before the hello, and takes only one', () => {
+    const first = new Inlet(SILENT);
+    expect(first.push(Buffer.concat([PREFACE, encodeFrame('messages')]))).toMatchInlineSnapshot(
+      `"hello must come first, and once"`,
+    );
+    expect(greeted().push(HELLO)).toMatchInlineSnapshot(`"hello must come first, and once"`);
+  });
+
+  it('takes nobody for a member who does not begin as one', () => {
+    for (const said of ['GET / HTTP/1.1', 'Rollcall', 'R'])
+      expect(new Inlet(SILENT).push(Buffer.from(`${said}\r\n\r\n`))).toMatchSnapshot(said);
+  });
+
+  it('delivers nothing of a payload that is not messages to its end', () => {
+    const good = encodePayloads([forward(1)])[0]!.bytes;
+    const bad = encodeFrame('messages', [good, Uint8Array.of(255)]);
+    expect(greeted().push(bad)).toMatchInlineSnapshot(`"messages cannot be read"`);
+  });
+
+  it('reads nothing behind the end of the link', () => {
+    const ends: EndWord[] = [];
+    const word = { reason: 'why', isRefused: true };
+    const inlet = greeted({ end: (end) => ends.push(end) });
+    const more = encodeFrame('messages', [encodePayloads([forward(1)])[0]!.bytes]);
+    expect(inlet.push(Buffer.concat([encodeEnd(word), more]))).toMatchInlineSnapshot(
+      `"the peer has ended the link"`,
+    );
+    expect(ends).toEqual([word]);
+  });
+
+  it('never throws on bytes of any kind', () => {
+    const kinds = fc.constantFrom('messages', 'piece', 'lastPiece', 'taken', 'end', 'hello');
+    const frames = fc.array(fc.tuple(kinds, fc.uint8Array({ maxLength: 60 })));
+    fc.assert(
+      fc.property(frames, fc.uint8Array({ maxLength: 60 }), (sent, rest) => {
+        const inlet = greeted({ messages: () => {} });
+        for (const [kind, payload] of sent) inlet.push(encodeFrame(kind as FrameKind, [payload]));
+        inlet.push(rest);
+      }),
+    );
+  });
+});
+
+describe('queue of a peer', () => {
+  it('lets heartbeats pass appends and forwards, which keep their order', () => {
+    const queue = new SendQueue();
+    for (const payload of encodePayloads([forward(1), heartbeat(A, B), forward(2)])) {
+      queue.push(payload);
+    }
+    expect(read(cut(queue.takeUrgentFrame()).frames)).toEqual([heartbeat(A, B)]);
+    expect(read(cut(queue.takeBulkFrame()).frames)).toEqual([forward(1), forward(2)]);
+    expect(queue.hasUrgent || queue.hasBulk).toBe(false);
+  });
+
+  it('cuts what is long and joins what is short, in order', () => {
+    fc.assert(
+      fc.property(fc.array(fc.nat(100_000), { minLength: 1, maxLength: 12 }), (sizes) => {
+        const queue = new SendQueue();
+        const sent = sizes.map((size, i) => forward(i + 1, size));
+        for (const message of sent) for (const p of encodePayloads([message])) queue.push(p);
+        const frames: Buffer[] = [];
+        while (queue.hasBulk) frames.push(queue.takeBulkFrame());
+        for (const frame of frames) expect(frame.length).toBeLessThan(PEER_CHUNK_BYTES + 16);
+        expect(
+          read(cut(Buffer.concat(frames)).frames).map((m) => m.type === 'forward' && m.first),
+        ).toEqual(sent.map((m) => m.first));
+      }),
+      { numRuns: 30 },
+    );
+  });
+
+  it('drops what does not fit, and takes again when there is room', () => {
+    const queue = new SendQueue();
+    const [payload] = encodePayloads([forward(1, 1024 * 1024)]);
+    let kept = 0;
+    while (queue.push(payload!)) kept++;
+    expect(kept).toBe(Math.floor(PEER_BULK_QUEUE_BYTES_MAX / payload!.bytes.length));
+    expect(queue.push(encodePayloads([heartbeat(A, B)])[0]!)).toBe(true);
+    for (let i = 0; i < 33; i++) queue.takeBulkFrame();
+    expect(queue.push(payload!)).toBe(true);
+  });
+});
+
+describe('outlet', () => {
+  it('has at most one window of bulk ahead of a heartbeat, and goes on as the other side reads', () => {
+    const sink = new SlowSink();
+    const outlet = new Outlet(sink);
+    for (let i = 1; i <= 20; i++) outlet.send(encodePayloads([forward(i, 300_000)]));
+    expect(sink.bytes).toBeLessThan(PEER_WINDOW_BYTES + PEER_CHUNK_BYTES + 16);
+    outlet.send(encodePayloads([heartbeat(A, B)]));
+    expect(read(sink.frames.slice(-1))).toEqual([heartbeat(A, B)]);
+    sink.readAll(outlet);
+    const forwards = read(sink.frames).filter((message) => message.type === 'forward');
+    expect(forwards.map((message) => message.first)).toEqual(
+      Array.from({ length: 20 }, (_, i) => i + 1),
+    );
+  });
+
+  it('sends a heartbeat between the pieces of one long append', () => {
+    const sink = new SlowSink();
+    const outlet = new Outlet(sink);
+    outlet.send(encodePayloads([forward(1, 1_000_000)]));
+    outlet.send(encodePayloads([heartbeat(A, B)]));
+    sink.readAll(outlet);
+    expect(read(sink.frames).map((message) => message.type)).toEqual(['raft', 'forward']);
+  });
+
+  it('says how much was read, of each quarter of a window once', () => {
+    const sink = new SlowSink();
+    const outlet = new Outlet(sink);
+    for (let bytes = 0; bytes <= 3 * PEER_TAKEN_BYTES; bytes += 1000) {
+      outlet.read(bytes);
+      sink.settle();
+    }
+    const counts: number[] = [];
+    const inlet = greeted({ taken: (bytes) => counts.push(bytes) });
+    for (const { kind, payload } of sink.frames) inlet.push(encodeFrame(kind, [payload]));
+    expect(counts).toEqual([66_000, 132_000]);
+  });
+
+  it('answers a thousand pings that are not read with two pongs: one under way, one after the last', () => {
+    const sink = new SlowSink();
+    const outlet = new Outlet(sink);
+    for (let i = 0; i < 1000; i++) outlet.signal('pong');
+    expect(sink.frames).toHaveLength(1);
+    sink.settle();
+    expect(sink.frames).toHaveLength(2);
+    sink.settle();
+    outlet.signal('pong');
+    outlet.signal('ping');
+    expect(sink.frames).toHaveLength(4);
+  });
+
+  it('stops at once when it is closed', () => {
+    const sink = new SlowSink();
+    const outlet = new Outlet(sink);
+    outlet.send(encodePayloads([forward(1, 1_000_000)]));
+    const before = sink.bytes;
+    outlet.close();
+    sink.readAll(outlet);
+    expect(outlet.send(encodePayloads([forward(2)]))).toBe(false);
+    expect(sink.bytes).toBe(before);
+  });
+});

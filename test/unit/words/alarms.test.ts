@@ -1,0 +1,35 @@
+/** Goal: the page and the alarms call the same service bad. */
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import {
+  FAILING_PER_SECOND,
+  FAILING_SHARE,
+  isFailing,
+  isSlow,
+  SLOW_MS,
+  SLOW_PER_SECOND,
+  SLOW_TIMES_USUAL,
+} from '../../../src/words/alarms.js';
+
+const RULES = readFileSync('cluster/prometheus/rollcall.rules.yaml', 'utf8');
+
+test('the alarms have the same bounds', () => {
+  expect(RULES).toContain(
+    `rollcall:service_failing > ${FAILING_SHARE} and rollcall:service_calls >= ${FAILING_PER_SECOND}`,
+  );
+  expect(RULES).toContain(`rollcall:service_p99_seconds > ${SLOW_MS / 1_000}\n`);
+  expect(RULES).toContain(
+    `rollcall:service_p99_seconds > ${SLOW_TIMES_USUAL} * quantile_over_time(0.5`,
+  );
+  expect(RULES).toContain(`and rollcall:service_calls >= ${SLOW_PER_SECOND}\n`);
+});
+
+test('a few calls, and what is slow every day, wake nobody', () => {
+  const seen = { perSecond: 10, failedShare: 0.06, p99Ms: 1_500 };
+  expect([isFailing(seen), isFailing({ ...seen, perSecond: 0.4 })]).toEqual([true, false]);
+  expect([isSlow(seen, 400), isSlow(seen, 800), isSlow({ ...seen, perSecond: 1 }, 400)]).toEqual([
+    true,
+    false,
+    false,
+  ]);
+});
