@@ -1,71 +1,66 @@
 /**
- * Two kinds of tests, one after the other. What runs in the test's own process shares that process with the
- * files before it, for loading the product costs more than most of them. What starts processes has its own
- * for each file, so that nothing one leaves behind reaches another. The rows of the fault table that take too
- * long for every day are run by `node test/tools/fault-table.mjs`, which says so.
+ * One vitest project for each folder of test/tiers.mjs. Files that start no processes share a
+ * worker, because loading the product costs more than most of their tests. Files that do start
+ * processes get a worker each, so that nothing one of them leaves behind reaches another.
  */
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
-import { SLOW_TESTS } from './scripts/slow-tests.mjs';
+import { listFiles, root } from './scripts/staleness.mjs';
 import { PATIENCE_MS } from './test/support/patience.js';
+import { FIXED_SEED, FOLDERS, FRESH_SEEDS, freshSeed, TIMED_OUT } from './test/tiers.mjs';
 
-const { ROLLCALL_LONG_ROWS: longRows, ROLLCALL_TEST_PART: part } = process.env;
-/** They start members, compilers, browsers and programs of users, or load a core for minutes. */
-const PROCESSES = ['test/*.test.ts', 'test/{e2e,sim,page}/**/*.test.ts'];
-const isOfProcesses = (glob: string): boolean => /^test\/(e2e|sim|page)\//.test(glob);
-const leftOut = part === 'quick' ? SLOW_TESTS : [];
-const slowInside = SLOW_TESTS.filter((glob) => !isOfProcesses(glob));
-const slowProcesses = SLOW_TESTS.filter(isOfProcesses);
 /**
- * `npm test` has just built the sources: its tests run what it built. To compile them anew for each file took a tenth of all
- * time. Without it they are compiled as they are imported, so that a change can be tried at once.
+ * scripts/test.mjs has just built the sources, so its tests import dist/, which saves a tenth of
+ * the time. Plain `npx vitest` compiles src/ on import, so that a change can be tried at once.
  */
-const SOURCES =
-  part === undefined
-    ? {}
-    : {
-        alias: [{ find: /^(\.\.\/)+src\//, replacement: join(import.meta.dirname, 'dist/') }],
-        server: { deps: { external: [/\/dist\//] } },
-      };
+const isBuilt = process.env.ROLLCALL_TEST_BUILT !== undefined;
+const SOURCES = isBuilt && {
+  alias: [{ find: /^(\.\.\/)+src\//, replacement: join(root, 'dist/') }],
+  server: { deps: { external: [/\/dist\//] } },
+};
+
+function project(folder: keyof typeof FOLDERS, seed: number) {
+  const rules = FOLDERS[folder];
+  const isSlow = rules.processes && rules.realTime;
+  return {
+    ...SOURCES,
+    name: folder as string,
+    include: [`test/${folder}/**/*.test.ts`],
+    setupFiles: rules.processes ? [] : ['test/support/tier-setup.ts'],
+    provide: { folder, seed },
+    isolate: rules.processes,
+    retry: rules.realTime ? { count: 1, condition: TIMED_OUT } : 0,
+    // In-process tests often wait for a disk or a timer; members of slow tests need the cores.
+    maxWorkers: isSlow ? 2 : 3,
+    sequence: { groupOrder: isSlow ? 1 : 0 },
+  };
+}
+
+function freshSeedsProject() {
+  const include = (listFiles('test/unit') as string[]).filter(
+    (file) =>
+      file.endsWith('.test.ts') && readFileSync(join(root, file), 'utf8').includes('fc.assert('),
+  );
+  return { ...project('unit', freshSeed()), name: FRESH_SEEDS, include };
+}
+
+const projects = (Object.keys(FOLDERS) as (keyof typeof FOLDERS)[]).map((folder) =>
+  project(folder, FOLDERS[folder].realTime ? freshSeed() : FIXED_SEED),
+);
 
 export default defineConfig({
   test: {
     pool: 'forks',
-    testTimeout: 20_000,
-    hookTimeout: 30_000,
+    // These limits only detect hangs, so they are generous.
+    testTimeout: 2 * PATIENCE_MS,
+    hookTimeout: 2 * PATIENCE_MS,
     teardownTimeout: 10_000,
-    allowOnly: false,
-    // What must come true is waited for; a second was too little for a busy machine.
     expect: { poll: { timeout: PATIENCE_MS } },
-    projects: [
-      {
-        extends: true,
-        test: {
-          ...SOURCES,
-          name: 'inside',
-          include: part === 'slow' ? slowInside : ['test/**/*.test.ts'],
-          exclude: [...PROCESSES, ...leftOut],
-          isolate: false,
-          // Most of them wait for a clock or a disk for a part of their time.
-          maxWorkers: 3,
-          sequence: { groupOrder: 0 },
-        },
-      },
-      {
-        extends: true,
-        test: {
-          ...SOURCES,
-          name: 'processes',
-          include: [
-            ...(part === 'slow' ? slowProcesses : PROCESSES),
-            ...(longRows === undefined ? [] : ['test/**/*.fault.ts']),
-          ],
-          exclude: leftOut,
-          // Their members share the machine with them.
-          maxWorkers: 2,
-          sequence: { groupOrder: 1 },
-        },
-      },
-    ],
+    allowOnly: false,
+    projects: [...projects, ...(isBuilt ? [freshSeedsProject()] : [])].map((test) => ({
+      extends: true as const,
+      test,
+    })),
   },
 });

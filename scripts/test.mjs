@@ -1,94 +1,116 @@
 /**
- * The one gate: format and lint, types of sources and tests, generated code, then the tests. Ends with one line
- * "N passed, N failed, N skipped" that counts all of them. `--all` also runs what takes more minutes than a developer
- * waits for, `--slow` nothing else; `--node 24` or
- * `--node /path/to/node` runs all this on that Node.js. Other arguments go to vitest.
+ * Test runner: `node scripts/test.mjs [--tier NAME] [PATH...] [options]`. Installs and builds when
+ * needed, runs one tier, and ends with the line "N passed, N failed, N skipped". CONTRIBUTING.md
+ * describes the tiers and the options.
  */
-import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import './setup.mjs';
+import { execFile } from 'node:child_process';
+import { chmodSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
+import { commitSeed, TIERS } from '../test/tiers.mjs';
 import { runOnNode, takeNode } from './node.mjs';
-import { SLOW_TESTS } from './slow-tests.mjs';
 import { root } from './staleness.mjs';
+import { TestReport } from './test-report.mjs';
 
-const bin = (name) => join(root, 'node_modules', ...name.split('/'));
+const OPTIONS = {
+  tier: { type: 'string' },
+  name: { type: 'string', short: 't' },
+  update: { type: 'boolean', short: 'u' },
+  shard: { type: 'string' },
+  seed: { type: 'string' },
+  bail: { type: 'boolean' },
+  timings: { type: 'boolean' },
+};
 
 const CHECKS = [
-  ['format and lint', [bin('@biomejs/biome/bin/biome'), 'check', '--error-on-warnings', '.']],
-  ['types', [bin('typescript/bin/tsc'), '-p', join(root, 'test', 'tsconfig.json')]],
-  ['generated code is current', [join(root, 'scripts', 'proto.mjs'), '--check']],
+  ['format and lint', ['node_modules/@biomejs/biome/bin/biome', 'check', '--error-on-warnings']],
+  ['types', ['node_modules/typescript/bin/tsc', '-p', 'test/tsconfig.json']],
+  ['generated code', ['scripts/proto.mjs', '--check']],
 ];
 
-const NOTHING = { passed: 0, failed: 0, skipped: 0, skips: [], failures: [] };
+const print = (line) => process.stdout.write(`${line}\n`);
 
-function run(args, env = {}) {
-  const result = spawnSync(process.execPath, args, {
-    cwd: root,
-    stdio: 'inherit',
-    env: { ...process.env, ...env },
-  });
-  return result.status === 0;
+function parseOptions(args) {
+  const { values, positionals } = parseArgs({ args, options: OPTIONS, allowPositionals: true });
+  // A path selects tests of any tier, unless a tier is named too.
+  const name = values.tier ?? (positionals.length > 0 ? 'all' : 'default');
+  if (!Object.hasOwn(TIERS, name))
+    throw new Error(`unknown tier "${name}": use one of ${Object.keys(TIERS).join(', ')}`);
+  const seed = values.seed ?? String(commitSeed());
+  if (!/^\d{1,10}$/.test(seed) || Number(seed) >= 2 ** 32)
+    throw new Error(`invalid --seed "${seed}": use an integer from 0 to ${2 ** 32 - 1}`);
+  const isPartial = positionals.length > 0 || values.name !== undefined;
+  return { ...values, tier: TIERS[name], paths: positionals, seed, isPartial };
 }
 
-function runChecks(total) {
+async function runChecks(report) {
   for (const [name, args] of CHECKS) {
-    const passed = run(args);
-    process.stdout.write(`${passed ? 'ok' : 'not ok'}: ${name}\n`);
-    add(total, { ...NOTHING, ...(passed ? { passed: 1 } : { failed: 1, failures: [name] }) });
+    const startedMs = performance.now();
+    const failure = await new Promise((resolve) => {
+      execFile(process.execPath, args, { cwd: root }, (error, stdout, stderr) =>
+        resolve(error === null ? undefined : `${stdout}${stderr}`),
+      );
+    });
+    report.addCheck(name, failure, performance.now() - startedMs);
   }
 }
 
-function runTests(total, part, vitestArguments) {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
-  const file = join(folder, 'summary.json');
-  const reporters = ['--reporter=default', '--reporter=./scripts/summary-reporter.mjs'];
-  const passed = run([bin('vitest/vitest.mjs'), 'run', ...reporters, ...vitestArguments], {
-    ROLLCALL_TEST_SUMMARY: file,
-    ROLLCALL_TEST_PART: part,
-    // Thousands of processes load the same code. Node.js 20 does not know it.
-    NODE_COMPILE_CACHE: join(root, 'node_modules', '.cache', 'compiled'),
+async function runTests(report, { tier, paths, name, update, shard, bail }) {
+  // Imported late: in a fresh clone the package is installed by the first import of this file.
+  const { startVitest } = await import('vitest/node');
+  const vitest = await startVitest('test', paths, {
+    root,
+    watch: false,
+    project: tier.projects,
+    reporters: [report],
+    passWithNoTests: true,
+    testNamePattern: name,
+    update,
+    shard,
+    bail: bail ? 1 : 0,
   });
-  const summary = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : undefined;
-  rmSync(folder, { recursive: true });
-  if (summary !== undefined) add(total, summary);
-  if (!passed && total.failed === 0)
-    add(total, { ...NOTHING, failed: 1, failures: ['vitest ended before it had counted'] });
+  await vitest.close();
 }
 
-function add(total, part) {
-  total.passed += part.passed;
-  total.failed += part.failed;
-  total.skipped += part.skipped;
-  total.skips.push(...part.skips);
-  total.failures.push(...part.failures);
+/** Gives the run its own temporary directory, and fails the run if a test leaves files in it. */
+async function withTemporaryDirectory(report, run) {
+  const directory = mkdtempSync(join(tmpdir(), 'rollcall-'));
+  // Like /tmp, because some tests start members as another user.
+  chmodSync(directory, 0o1777);
+  process.env.TMPDIR = directory;
+  process.once('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 3 }));
+  await run();
+  // Other names belong to third-party tools, such as npm and Chromium.
+  for (const name of readdirSync(directory).filter((entry) => entry.startsWith('rollcall')))
+    report.addFailure('temporary files', `a test did not remove ${name}`);
 }
 
-function runAll(given) {
-  const part = given.length === 0 ? 'quick' : given.includes('--slow') ? 'slow' : 'all';
-  const total = { ...NOTHING, skips: [], failures: [] };
-  // They are the same whichever tests follow, and `--slow` is what follows on the quick ones.
-  if (part !== 'slow') runChecks(total);
-  runTests(
-    total,
-    part,
-    given.filter((argument) => argument !== '--all' && argument !== '--slow'),
+async function run(options) {
+  const { tier, paths, seed, isPartial } = options;
+  print(
+    isPartial
+      ? `Running ${paths.join(' ') || tier.title} (fresh seed ${seed})`
+      : `Running ${tier.title}: about ${tier.minutes} minutes on two cores`,
   );
-  for (const skip of total.skips) process.stdout.write(`SKIPPED ${skip}\n`);
-  for (const failure of total.failures) process.stdout.write(`FAILED ${failure}\n`);
-  if (part === 'quick')
-    process.stdout.write(`not run, but by npm test -- --all: ${SLOW_TESTS.join(', ')}\n`);
-  process.stdout.write(
-    `${total.passed} passed, ${total.failed} failed, ${total.skipped} skipped\n`,
+  process.env.ROLLCALL_TEST_SEED = seed;
+  process.env.ROLLCALL_TEST_BUILT = '1';
+  // Thousands of processes load the same code. Node.js 20 ignores this variable.
+  process.env.NODE_COMPILE_CACHE = join(root, 'node_modules', '.cache', 'compiled');
+  const report = new TestReport(print, { timings: options.timings });
+  await withTemporaryDirectory(report, () =>
+    Promise.all([tier.hasChecks && !isPartial && runChecks(report), runTests(report, options)]),
   );
-  return total.failed === 0 ? 0 : 1;
+  return report.finish() ? 0 : 1;
 }
 
 try {
   const { which, rest } = takeNode(process.argv.slice(2));
   const self = fileURLToPath(import.meta.url);
-  process.exitCode = which === undefined ? runAll(rest) : runOnNode(which, self, rest);
+  process.exitCode =
+    which === undefined ? await run(parseOptions(rest)) : runOnNode(which, self, rest);
 } catch (error) {
   process.stderr.write(`test: ${error.message}\n`);
   process.exitCode = 1;

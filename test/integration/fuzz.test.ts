@@ -4,10 +4,10 @@
  * guided by coverage, for as long as it is given.
  */
 import { describe, expect, it } from 'vitest';
-import { createRandom } from '../support/storage/wal-support.js';
 import { readCorpus } from '../fuzz/corpus.js';
 import { failureOf, fuzz } from '../fuzz/engine.js';
 import { TARGETS } from '../fuzz/targets/index.js';
+import { createRandom } from '../support/storage/wal-support.js';
 
 const INPUTS = 1_500;
 /** Targets that start a whole member for each input. */

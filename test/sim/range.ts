@@ -21,6 +21,18 @@ export function testSeeds(seeds: readonly number[], name: string): void {
   });
 }
 
+/** Runs each seed twice. Both runs must be equal, and neither may violate a guarantee. */
+export function testDeterminism(seeds: readonly number[]): void {
+  test('the same seed gives the same run', { timeout: 600_000 }, async () => {
+    for (const seed of seeds) {
+      const once = await runSeed({ seed, ...RUN });
+      const again = await runSeed({ seed, ...RUN });
+      expect([seed, again]).toEqual([seed, once]);
+      expect(once.problems, `npm run simulate -- --seed ${seed}`).toEqual([]);
+    }
+  });
+}
+
 /** Seeds have 32 bits. */
 export function range(first: number, count: number): readonly number[] {
   return Array.from({ length: count }, (_, i) => (first + i) >>> 0);

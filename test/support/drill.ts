@@ -14,11 +14,6 @@ export function scaled(short: number, full: number): number {
   return isFullLength ? full : short;
 }
 
-/** What `npm test` leaves to `node test/tools/fault-table.mjs`, which has time for every variant of a row. */
-export function inLongRows<T>(...variants: readonly T[]): readonly T[] {
-  return process.env.ROLLCALL_LONG_ROWS === undefined ? [] : variants;
-}
-
 /** Chance repeats itself when this is set to what an earlier run printed. */
 export const seed = Number(process.env.ROLLCALL_DRILL_SEED ?? 1);
 

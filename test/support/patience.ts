@@ -1,2 +1,2 @@
-/** For what must come true, however busy the machine is: a little less than a test may take. How fast it is, benches say. */
-export const PATIENCE_MS = 15_000;
+/** The deadline for an event that must happen. It only detects hangs; benchmarks measure speed. */
+export const PATIENCE_MS = 30_000;

@@ -1,26 +1,26 @@
 /**
- * Runs drills at full length, those that `npm test` runs short, and prints their figures as a table.
+ * Runs drills at full length, those that the test tiers run short, and prints their figures as a table.
  * Progress goes to stderr. A drill that finds something wrong makes the exit code 1.
  */
 import '../../scripts/setup.mjs';
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { cpus, loadavg, tmpdir } from 'node:os';
-import { basename, join } from 'node:path';
-import { root } from '../../scripts/staleness.mjs';
+import { join } from 'node:path';
+import { listFiles, root } from '../../scripts/staleness.mjs';
 
-const FOLDERS = [join('test', 'e2e'), join('test', 'e2e', 'faults')];
-const ENDING = /\.(test|fault)\.ts$/;
+const FOLDERS = ['test/e2e', 'test/compat', 'test/robustness'];
+const ENDING = /\.test\.ts$/;
 /** Only these measure; the others have no full length. */
 const REPORTS = /\bfigure\(/;
 
-/** By name, its file. */
+/** Maps the name of each drill, such as `sdk/canary`, to its file. */
 function findDrills() {
-  const files = FOLDERS.flatMap((folder) =>
-    readdirSync(join(root, folder)).map((name) => join(folder, name)),
-  ).filter((file) => ENDING.test(file));
+  const files = FOLDERS.flatMap(listFiles).filter((file) => ENDING.test(file));
   const drills = files.filter((file) => REPORTS.test(readFileSync(join(root, file), 'utf8')));
-  return new Map(drills.map((file) => [basename(file).replace(ENDING, ''), file]));
+  return new Map(
+    drills.map((file) => [file.split('/').slice(-2).join('/').replace(ENDING, ''), file]),
+  );
 }
 
 function printUsage(drills) {
@@ -44,7 +44,7 @@ function run([drill, path], part) {
       cwd: root,
       // All of it is progress; only the table is the result.
       stdio: ['ignore', 2, 2],
-      env: { ...process.env, ROLLCALL_DRILL_FIGURES: file, ROLLCALL_LONG_ROWS: '1' },
+      env: { ...process.env, ROLLCALL_DRILL_FIGURES: file },
     },
   );
   const text = existsSync(file) ? readFileSync(file, 'utf8') : '';

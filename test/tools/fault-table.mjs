@@ -28,7 +28,6 @@ function choose(rows, codes) {
 /** Where the tests of a file say which rows they are for, only those of the chosen rows are run. */
 function runOnly(rows, codes) {
   const files = [...new Set(rows.flatMap((row) => row.files))];
-  const env = { ROLLCALL_LONG_ROWS: '1' };
   const named = files.filter(isNamedByRows);
   const others = files.filter((file) => !named.includes(file));
   const pattern = codes.length === 0 ? '' : `(^|[ ,])(${codes.join('|')})[:, ]`;
@@ -36,7 +35,7 @@ function runOnly(rows, codes) {
   // One file at a time: members of real processes share the machine.
   const run = (some, args) => {
     if (some.length === 0) return;
-    const found = runTests(some, { env, args: ['--no-file-parallelism', ...args] });
+    const found = runTests(some, { args: ['--no-file-parallelism', ...args] });
     for (const [file, tests] of found) results.set(file, tests);
   };
   run(named, pattern === '' ? [] : ['--testNamePattern', pattern]);
@@ -44,7 +43,9 @@ function runOnly(rows, codes) {
   return results;
 }
 
-const isNamedByRows = (file) => /\.fault\.ts$|e2e\/faults\//.test(file);
+/** Whether the titles in this file begin with the codes of rows, as in "B4 the link flaps". */
+const isNamedByRows = (file) =>
+  /['`][A-H]\d+(, [A-H]\d+)*:? \w/.test(readFileSync(join(root, file), 'utf8'));
 
 /** Of a file whose tests say which rows they are for, a row has its own; of any other file, all. */
 const isOf =

@@ -28,10 +28,10 @@ export function readRows(name) {
 const filesOf = (text) =>
   [...text.matchAll(LINK)]
     .map(([, link]) => relative(root, resolve(DOCS, link)))
-    .filter((path) => /\.(test|fault)\.ts$/.test(path));
+    .filter((path) => path.endsWith('.test.ts'));
 
 /** By file: its tests, each with its state and the codes of the rows that it is for. */
-export function runTests(files, { env = {}, args = [] } = {}) {
+export function runTests(files, { args = [] } = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-rows-'));
   const output = join(folder, 'results.json');
   const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs');
@@ -40,7 +40,6 @@ export function runTests(files, { env = {}, args = [] } = {}) {
   spawnSync(process.execPath, [vitest, 'run', ...files, ...reporters, ...args], {
     cwd: root,
     stdio: ['ignore', 2, 2],
-    env: { ...process.env, ...env },
   });
   const { testResults } = JSON.parse(readFileSync(output, 'utf8'));
   rmSync(folder, { recursive: true });

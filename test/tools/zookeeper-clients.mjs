@@ -15,12 +15,16 @@ function run(env) {
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-clients-'));
   const file = join(folder, 'results');
   const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs');
-  const { status } = spawnSync(process.execPath, [vitest, 'run', 'test/e2e/zookeeper'], {
-    cwd: root,
-    // All that it says is progress; only the table is the result.
-    stdio: ['ignore', 2, 2],
-    env: { ...process.env, ...env, ROLLCALL_CLIENT_RESULTS: file },
-  });
+  const { status } = spawnSync(
+    process.execPath,
+    [vitest, 'run', 'test/compat/zookeeper', '--exclude', '**/differ.test.ts'],
+    {
+      cwd: root,
+      // All that it says is progress; only the table is the result.
+      stdio: ['ignore', 2, 2],
+      env: { ...process.env, ...env, ROLLCALL_CLIENT_RESULTS: file },
+    },
+  );
   const lines = existsSync(file) ? readFileSync(file, 'utf8').split('\n').filter(Boolean) : [];
   rmSync(folder, { recursive: true });
   return { isPassed: status === 0, results: lines.map((line) => JSON.parse(line)) };

@@ -1,7 +1,7 @@
 /**
  * How long nothing is acknowledged while members come, lose their disks and go: three become five, every disk is replaced
  * once, and three are left. Ten writers, 1000 writes a second; a figure is the longest pause in one change. Each newcomer is
- * killed once while it joins. That nothing is lost meanwhile is for `node test/tools/drill.mjs replaced-disks` to say.
+ * killed once while it joins. That nothing is lost meanwhile is for `node test/tools/drill.mjs recovery/replaced-disks` to say.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startWrites } from '../writes.mjs';

@@ -1,6 +1,6 @@
 /**
  * Goal: each alarm of cluster/prometheus is heard when its state is true, by whom it is for, and taken back when that is over.
- * Method: real clusters, each sick in its own way, under a real Prometheus and Alertmanager. `node test/tools/drill.mjs alarms` does
+ * Method: real clusters, each sick in its own way, under a real Prometheus and Alertmanager. `node test/tools/drill.mjs monitoring/alarms` does
  * all of them at once, as fast as in production, in an hour; otherwise the gravest is done, faster.
  */
 import { expect, test } from 'vitest';

@@ -13,7 +13,12 @@ import { fileURLToPath } from 'node:url';
 import { Registry } from 'prom-client';
 import { expect, onTestFinished, test } from 'vitest';
 import { QUERIES } from '../../../cluster/grafana/generate.mjs';
-import { type Client, connect, type Discovery, type Registration } from '../../../src/client/index.js';
+import {
+  type Client,
+  connect,
+  type Discovery,
+  type Registration,
+} from '../../../src/client/index.js';
 import { instrument } from '../../../src/integrations/metrics/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import { Monitoring, monitoringMissing, type Target } from '../../support/monitoring.js';
@@ -21,7 +26,9 @@ import { needs } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
 import { targetOf } from '../../support/sick-clusters.js';
 
-const PROGRAM = fileURLToPath(new URL('../../support/programs/registers-many.mjs', import.meta.url));
+const PROGRAM = fileURLToPath(
+  new URL('../../support/programs/registers-many.mjs', import.meta.url),
+);
 const EXPORTER = 'prometheus-node-exporter';
 const CALM_MS = 12_000;
 const LOST_MS = 12_000;

@@ -15,7 +15,9 @@ import { needs } from '../../support/needs.js';
 import { promtoolMissing, Recording } from '../../support/recording.js';
 import { clientOf, startPatiently, targetOf } from '../../support/sick-clusters.js';
 
-const PROGRAM = fileURLToPath(new URL('../../support/programs/registers-many.mjs', import.meta.url));
+const PROGRAM = fileURLToPath(
+  new URL('../../support/programs/registers-many.mjs', import.meta.url),
+);
 const ROUNDS = 3;
 const QUIET_MINUTES = 12;
 /** Nobody has said how many there are to be. Each process has three of them. */

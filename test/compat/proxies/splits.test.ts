@@ -12,9 +12,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
+import { TestCluster } from '../../support/cluster.js';
 import { askAt } from '../../support/doors/dns/ask.js';
 import { get as read, Talk } from '../../support/doors/zookeeper/talk.js';
-import { TestCluster } from '../../support/cluster.js';
 import { figure, until } from '../../support/drill.js';
 import { needs } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
@@ -177,7 +177,10 @@ test('after the way back nobody calls the new version, whatever he speaks', asyn
 
 /** What a page tells to write. */
 function settingsIn(page: string): string {
-  const said = readFileSync(fileURLToPath(new URL(`../../../docs/${page}`, import.meta.url)), 'utf8');
+  const said = readFileSync(
+    fileURLToPath(new URL(`../../../docs/${page}`, import.meta.url)),
+    'utf8',
+  );
   return /```haproxy\n([\s\S]*?)```/.exec(said)![1]!;
 }
 

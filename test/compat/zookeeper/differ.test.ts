@@ -4,10 +4,10 @@
  */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { CLIENTS } from '../../support/doors/zookeeper/jute/said.js';
 import { figure, progress, seed } from '../../support/drill.js';
 import { needs } from '../../support/needs.js';
 import { missingForJava } from '../../support/zookeeper/java.js';
-import { CLIENTS } from '../../support/doors/zookeeper/jute/said.js';
 import { ALLOWED } from './differ/allowed.js';
 import { AVOIDED } from './differ/avoided.js';
 import { Differ, explain } from './differ/differ.js';

@@ -14,7 +14,13 @@ import { TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
 import { mentioning } from '../../support/errors.js';
 import { freePorts } from '../../support/ports.js';
-import { DURATION, MEMBER_NAME, numbersIn, OPERATOR, stable } from '../../support/process-output.js';
+import {
+  DURATION,
+  MEMBER_NAME,
+  numbersIn,
+  OPERATOR,
+  stable,
+} from '../../support/process-output.js';
 import { type Ended, type Process, Processes } from '../../support/processes.js';
 
 const processes = new Processes();

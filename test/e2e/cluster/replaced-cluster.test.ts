@@ -11,9 +11,9 @@ import { type Client, type ClientLogger, connect } from '../../../src/client/ind
 import { installResolver } from '../../../src/integrations/grpc/index.js';
 import { createFetch } from '../../../src/integrations/http/index.js';
 import { httpServer } from '../../support/cli/check/servers.js';
-import { createCaller, startServer } from '../../support/integrations/grpc/support.js';
 import { TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
+import { createCaller, startServer } from '../../support/integrations/grpc/support.js';
 import { Processes } from '../../support/processes.js';
 
 const place = (port: number) => ({ address: '127.0.0.1', port });

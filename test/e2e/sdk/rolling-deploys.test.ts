@@ -7,7 +7,9 @@ import { expect, test } from 'vitest';
 import { figure, scaled } from '../../support/drill.js';
 import { runExample } from '../../support/example.js';
 
-const PROGRAM = fileURLToPath(new URL('../../support/programs/closed-by-author.mjs', import.meta.url));
+const PROGRAM = fileURLToPath(
+  new URL('../../support/programs/closed-by-author.mjs', import.meta.url),
+);
 const ROUNDS = scaled(1, 3);
 const TERMS = ['--servers', '3', '--seconds', '1', '--rate', '60', '--rounds', String(ROUNDS)];
 

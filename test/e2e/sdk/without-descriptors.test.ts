@@ -3,9 +3,9 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { mentioning } from '../../support/errors.js';
 import { type NamedServer, startServer } from '../../support/integrations/grpc/support.js';
 import { World } from '../../support/integrations/http/support.js';
-import { mentioning } from '../../support/errors.js';
 
 /** More than a client needs, and soon filled. */
 const DESCRIPTORS = 80;

@@ -3,9 +3,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Client, WatchEvent } from '../../../src/client/index.js';
 import { startTestCluster } from '../../../src/testing/index.js';
-import { until } from '../../support/drill.js';
 import { A, B, setUp } from '../../support/client/connection-setup.js';
 import { problem } from '../../support/client/twin-stat.js';
+import { until } from '../../support/drill.js';
 
 describe('on the way to another member', () => {
   test('watches are started before reads are sent again', async () => {

@@ -6,9 +6,9 @@ import { type Client, connect, type HeldLock, type Session } from '../../../src/
 import { createLock, join } from '../../../src/client/recipes/lock.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { RollcallError } from '../../../src/types/errors.js';
+import { hostOf, lineOf, SHORT_MS, untilInLine } from '../../support/client/recipes-setup.js';
 import { errorWith } from '../../support/errors.js';
 import { LinkProxy } from '../../support/proxy.js';
-import { hostOf, lineOf, SHORT_MS, untilInLine } from '../../support/client/recipes-setup.js';
 
 let cluster: TestCluster;
 let paths = 0;

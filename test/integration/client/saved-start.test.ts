@@ -4,9 +4,9 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { RollFiles } from '../../../src/client/discovery/saved-rolls.js';
 import { type ClientOptions, connect } from '../../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { newFolder, SUBJECT } from '../../support/client/saved-setup.js';
 import { until } from '../../support/drill.js';
 import { errorWith } from '../../support/errors.js';
-import { newFolder, SUBJECT } from '../../support/client/saved-setup.js';
 
 /** Nobody listens there. */
 const NOWHERE = '127.0.0.1:1';

@@ -3,8 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, connect, type Permit } from '../../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { errorWith } from '../../support/errors.js';
 import { lineOf, untilInLine } from '../../support/client/recipes-setup.js';
+import { errorWith } from '../../support/errors.js';
 
 let cluster: TestCluster;
 let clients: Client[];

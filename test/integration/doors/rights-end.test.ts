@@ -2,10 +2,10 @@
 import { createHash } from 'node:crypto';
 import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
+import { auth, create, Talk } from '../../support/doors/zookeeper/talk.js';
 import { until } from '../../support/drill.js';
 import { errorWith } from '../../support/errors.js';
 import { PATIENCE_MS } from '../../support/patience.js';
-import { auth, create, Talk } from '../../support/doors/zookeeper/talk.js';
 
 const EPHEMERAL = 1;
 const AT = { address: '10.0.0.1', port: 80 };

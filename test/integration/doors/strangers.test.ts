@@ -11,8 +11,8 @@ import { openHttpDoor } from '../../../src/doors/http/server.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { systemTime } from '../../../src/time/system.js';
 import { HTTP_CONNECTIONS_MAX } from '../../../src/types/limits.js';
-import { mentioning } from '../../support/errors.js';
 import { callOn, eventually, Harness, SILENT } from '../../support/doors/grpc/harness.js';
+import { mentioning } from '../../support/errors.js';
 
 const bearing = (token: string) => ({ authorization: `Bearer ${token}` });
 

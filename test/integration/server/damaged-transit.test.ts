@@ -5,7 +5,14 @@
 import { afterEach, expect, test } from 'vitest';
 import { startMember } from '../../../src/server/main.js';
 import { LinkProxy } from '../../support/proxy.js';
-import { coreOf, countLogged, startCluster, stopFollower, until, write } from '../../support/server/real-members.js';
+import {
+  coreOf,
+  countLogged,
+  startCluster,
+  stopFollower,
+  until,
+  write,
+} from '../../support/server/real-members.js';
 
 const NODES = 150;
 const NODE_BYTES = 8_000;

@@ -19,14 +19,24 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type MemberConfig, startMember } from '../../../src/server/main.js';
 import { recoverCluster } from '../../../src/server/recover/recover.js';
-import { type Holding, nextGeneration, rankHoldings } from '../../../src/server/recover/survivor.js';
+import {
+  type Holding,
+  nextGeneration,
+  rankHoldings,
+} from '../../../src/server/recover/survivor.js';
 import { readState } from '../../../src/server/replica/recovery.js';
 import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
 import { openStorage } from '../../../src/storage/open.js';
-import { storeMember } from '../../support/storage/stored-member.js';
 import { errorWith, mentioning } from '../../support/errors.js';
 import { redact } from '../../support/redact.js';
-import { type Cluster, coreOf, startCluster, until, write } from '../../support/server/real-members.js';
+import {
+  type Cluster,
+  coreOf,
+  startCluster,
+  until,
+  write,
+} from '../../support/server/real-members.js';
+import { storeMember } from '../../support/storage/stored-member.js';
 
 const ends: (() => Promise<unknown>)[] = [];
 let cluster: Cluster;

@@ -3,7 +3,6 @@
  * Method: whole clusters in virtual time, with bits flipped in the logs and states of members that are down.
  */
 import { expect, test } from 'vitest';
-import { redact } from '../../support/redact.js';
 import {
   DamagedCluster,
   filesOf,
@@ -14,6 +13,7 @@ import {
 } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
 import { SeededRandom } from '../../sim/world.js';
+import { redact } from '../../support/redact.js';
 
 const SEEDS = Number(process.env.SIM_DAMAGE_SEEDS ?? 6);
 /** Checkpoints often, so that the leader's log does not reach back. */

@@ -8,7 +8,11 @@ import {
 } from '../../../src/transport/socket-transport.js';
 import type { Transport } from '../../../src/transport/transport.js';
 import { describeTransfer } from '../../support/contract/transfer.js';
-import { describeTransport, memberId, type TransportsUnderTest } from '../../support/contract/transport.js';
+import {
+  describeTransport,
+  memberId,
+  type TransportsUnderTest,
+} from '../../support/contract/transport.js';
 import { proverOf, silentLogger, TlsCluster } from '../../support/transport/support.js';
 
 async function overSockets(

@@ -16,8 +16,8 @@ import {
 } from '../../../src/transport/proof/prover.js';
 import { firstHistory } from '../../../src/types/history.js';
 import { PEER_CONNECTIONS_MAX } from '../../../src/types/limits.js';
-import { CLUSTER, forward, memberId, until } from '../../support/contract/transport.js';
 import { createAuthority } from '../../support/certificates.js';
+import { CLUSTER, forward, memberId, until } from '../../support/contract/transport.js';
 import { mintClientOf } from '../../support/credentials.js';
 import { mentioning } from '../../support/errors.js';
 import { LinkProxy } from '../../support/proxy.js';

@@ -10,11 +10,11 @@ import type { Client } from '../../../src/client/index.js';
 import { NO_AUTH } from '../../../src/doors/zookeeper/jute/codes.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { isRollcallError } from '../../../src/types/errors.js';
-import { PATIENCE_MS } from '../../support/patience.js';
 import { BY_SDK } from '../../support/doors/rights/operations.js';
 import { EXPECTED, GRANTS, type Grant } from '../../support/doors/rights/table.js';
 import { BY_ZOOKEEPER } from '../../support/doors/rights/zookeeper.js';
 import { auth, Talk } from '../../support/doors/zookeeper/talk.js';
+import { PATIENCE_MS } from '../../support/patience.js';
 
 const BUILT_IN: readonly Grant[] = ['admin', 'operator', 'service', 'caller'];
 const AT = { address: '10.0.0.1', port: 80 };

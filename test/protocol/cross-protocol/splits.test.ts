@@ -10,7 +10,6 @@ import { openEurekaDoor } from '../../../src/doors/eureka/server.js';
 import { openHttpDoor } from '../../../src/doors/http/server.js';
 import { openZooKeeperDoor } from '../../../src/doors/zookeeper/server.js';
 import { fieldsOf, isInShare } from '../../../src/roll/split.js';
-import { until } from '../../support/drill.js';
 import { askAt } from '../../support/doors/dns/ask.js';
 import { Harness } from '../../support/doors/grpc/harness.js';
 import {
@@ -23,6 +22,7 @@ import {
   setWatches,
   Talk,
 } from '../../support/doors/zookeeper/talk.js';
+import { until } from '../../support/drill.js';
 
 let harness: Harness;
 let roll: ReturnType<typeof connect>;

@@ -19,11 +19,11 @@ import { systemTime } from '../../../src/time/system.js';
 import type { TlsMode } from '../../../src/trust/acceptor.js';
 import { PERMISSIONS_ALL } from '../../../src/types/node.js';
 import { mint, mintAuthority, mintClientOf, type Pair } from '../../support/credentials.js';
+import { callOn, Harness } from '../../support/doors/grpc/harness.js';
+import { create, get, Talk } from '../../support/doors/zookeeper/talk.js';
 import { errorWith } from '../../support/errors.js';
 import { redact } from '../../support/redact.js';
 import { TestSource } from '../../support/transport/support.js';
-import { callOn, Harness } from '../../support/doors/grpc/harness.js';
-import { create, get, Talk } from '../../support/doors/zookeeper/talk.js';
 
 let member: Harness;
 let ca: Pair;

@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { openDnsDoor } from '../../../src/doors/dns/server.js';
-import { Harness } from '../../support/doors/grpc/harness.js';
 import { askAt } from '../../support/doors/dns/ask.js';
+import { Harness } from '../../support/doors/grpc/harness.js';
 
 let harness: Harness;
 let roll: ReturnType<typeof connect>;

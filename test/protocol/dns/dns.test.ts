@@ -5,8 +5,8 @@ import { type Answer, type Packet, type RecordType, streamDecode, streamEncode }
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { openDnsDoor } from '../../../src/doors/dns/server.js';
-import { Harness } from '../../support/doors/grpc/harness.js';
 import { askAt, question } from '../../support/doors/dns/ask.js';
+import { Harness } from '../../support/doors/grpc/harness.js';
 
 let harness: Harness;
 let roll: ReturnType<typeof connect>;

@@ -5,8 +5,8 @@ import { connect as openSocket } from 'node:net';
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { codec, services } from '../../../src/rpc/definitions.js';
-import { until } from '../../support/drill.js';
 import { Harness } from '../../support/doors/grpc/harness.js';
+import { until } from '../../support/drill.js';
 
 const { Catalog, Sessions } = services;
 const DRAINING = 3;

@@ -3,9 +3,9 @@
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { services } from '../../../src/rpc/definitions.js';
+import { eventually, Harness } from '../../support/doors/grpc/harness.js';
 import { AUDIENCE, TestIssuer } from '../../support/issuer.js';
 import { redact } from '../../support/redact.js';
-import { eventually, Harness } from '../../support/doors/grpc/harness.js';
 
 let harness: Harness;
 let issuer: TestIssuer;

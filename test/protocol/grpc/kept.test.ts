@@ -4,8 +4,8 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { services } from '../../../src/rpc/definitions.js';
 import type { Method, Outgoing } from '../../../src/rpc/shapes.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { until } from '../../support/drill.js';
 import { callOn } from '../../support/doors/grpc/harness.js';
+import { until } from '../../support/drill.js';
 
 const { Catalog, Cluster } = services;
 const TTL_MS = 2_000;

@@ -4,8 +4,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { startTestCluster } from '../../../src/testing/index.js';
-import { errorWith } from '../../support/errors.js';
 import { Harness } from '../../support/doors/grpc/harness.js';
+import { errorWith } from '../../support/errors.js';
 
 const AT = { address: '10.0.0.1', port: 80 };
 

@@ -7,9 +7,9 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openHttpDoor } from '../../../src/doors/http/server.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { HTTP_CONNECTIONS_MAX } from '../../../src/types/limits.js';
+import { Harness } from '../../support/doors/grpc/harness.js';
 import { until } from '../../support/drill.js';
 import { mentioning } from '../../support/errors.js';
-import { Harness } from '../../support/doors/grpc/harness.js';
 
 let harness: Harness;
 let base: string;

@@ -18,6 +18,7 @@ import { openHttpDoor } from '../../../src/doors/http/server.js';
 import type { DoorOpener } from '../../../src/server/door.js';
 import { HTTP_STREAMS_MAX } from '../../../src/types/limits.js';
 import { mint, mintAuthority, type Pair } from '../../support/credentials.js';
+import { Harness } from '../../support/doors/grpc/harness.js';
 import { until } from '../../support/drill.js';
 import {
   END_HEADERS,
@@ -27,7 +28,6 @@ import {
   PREFACE,
 } from '../../support/raw-http2.js';
 import { TestSource } from '../../support/transport/support.js';
-import { Harness } from '../../support/doors/grpc/harness.js';
 
 let ca: Pair;
 let opener: DoorOpener;

@@ -8,8 +8,8 @@ import { toJson } from '../../../src/rpc/json.js';
 import { asRevision } from '../../../src/types/ids.js';
 import type { Instance } from '../../../src/types/instance.js';
 import { HTTP_WAITING_MAX } from '../../../src/types/limits.js';
-import { until } from '../../support/drill.js';
 import { type Events, HttpHarness } from '../../support/doors/http/asking.js';
+import { until } from '../../support/drill.js';
 
 let http: HttpHarness;
 beforeAll(async () => {

@@ -14,10 +14,10 @@ import { createSocketTransport } from '../../../src/transport/socket-transport.j
 import { firstHistory } from '../../../src/types/history.js';
 import { asMemberId } from '../../../src/types/ids.js';
 import { Secret } from '../../../src/types/secret.js';
-import { CLUSTER, MEMBER, storeMember } from '../../support/storage/stored-member.js';
 import { errorWith } from '../../support/errors.js';
 import { freePorts } from '../../support/ports.js';
 import { redact } from '../../support/redact.js';
+import { CLUSTER, MEMBER, storeMember } from '../../support/storage/stored-member.js';
 import { proverOf, silentLogger } from '../../support/transport/support.js';
 
 let folder: string;

@@ -8,7 +8,14 @@ import { afterEach, expect, it } from 'vitest';
 import { createSocketTransport } from '../../../src/transport/socket-transport.js';
 import { firstHistory } from '../../../src/types/history.js';
 import { PEER_CHUNK_BYTES, PEER_WINDOW_BYTES } from '../../../src/types/limits.js';
-import { CLUSTER, forward, heartbeat, memberId, Recorder, until } from '../../support/contract/transport.js';
+import {
+  CLUSTER,
+  forward,
+  heartbeat,
+  memberId,
+  Recorder,
+  until,
+} from '../../support/contract/transport.js';
 import { helloFrame, RawLink } from '../../support/raw-link.js';
 import { silentLogger } from '../../support/transport/support.js';
 

@@ -2,7 +2,14 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { NO_NODE, OK } from '../../../src/doors/zookeeper/jute/codes.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { CLOSE, create, exists, PING, setWatches, Talk } from '../../support/doors/zookeeper/talk.js';
+import {
+  CLOSE,
+  create,
+  exists,
+  PING,
+  setWatches,
+  Talk,
+} from '../../support/doors/zookeeper/talk.js';
 
 const EPHEMERAL = 1;
 const ENDED = { timeoutMs: 0, session: 0, password: new Uint8Array(16) };

@@ -1,12 +1,11 @@
 /**
  * Goal: a member killed between any two calls to the system starts again from what is on its disk, loses
  * nothing that was acknowledged and never goes back behind what was told. A few points here; the sweep over
- * many is disk-crash.fault.ts.
+ * many is disk-crash-random.test.ts.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestCluster } from '../../support/cluster.js';
 import { BUSY, crashRunning, crashStarting } from '../../support/crash-points.js';
-import { inLongRows } from '../../support/drill.js';
 import { proveNothingLost, rigOn } from '../../support/fault-rig.js';
 import { needs } from '../../support/needs.js';
 import { straceMissing } from '../../support/strace.js';
@@ -38,10 +37,8 @@ type Running = readonly [
 const RUNNING: readonly Running[] = [
   ['A4', 'leader', 'pwrite64,pwritev', 12, 'a write of the log'],
   ['C20', 'leader', 'fsync,openat', 15, 'a checkpoint or a new segment'],
-  ...inLongRows<Running>(
-    ['A4', 'follower', 'pwrite64,pwritev', 9, 'a write of the log'],
-    ['C14', 'follower', 'unlink,unlinkat', 2, 'a removal of trimmed log'],
-  ),
+  ['A4', 'follower', 'pwrite64,pwritev', 9, 'a write of the log'],
+  ['C14', 'follower', 'unlink,unlinkat', 2, 'a removal of trimmed log'],
 ];
 
 test.for(RUNNING)(

@@ -15,7 +15,6 @@ import {
   usedBytes,
 } from '../../support/byte-editor.js';
 import { TestCluster, type TestMember } from '../../support/cluster.js';
-import { inLongRows } from '../../support/drill.js';
 import {
   endOf,
   memberOf,
@@ -61,10 +60,8 @@ type Cut = readonly [where: string, sector: number, form: 'short' | 'zeroed'];
 test.each<Cut>([
   ['behind its first sector', 1, 'zeroed'],
   ['before its last sector', -1, 'short'],
-  ...inLongRows<Cut>(
-    ['behind its first sector', 1, 'short'],
-    ['before its last sector', -1, 'zeroed'],
-  ),
+  ['behind its first sector', 1, 'short'],
+  ['before its last sector', -1, 'zeroed'],
 ])(
   'C9: the last record of the log cut %s (%i), %s: nothing is missing',
   async (...how) => {
@@ -96,10 +93,8 @@ type Damage = readonly [what: string, damage: (dataDir: string) => void];
 test.each<Damage>([
   ['every record behind the first overwritten', (dir) => overwrite(segmentsOf(dir).at(-1)!)],
   ['the identity cut in half', (dir) => cut(join(dir, 'identity.json'), 100)],
-  ...inLongRows<Damage>(
-    ['the first record of the log zeroed', (dir) => zeroFirst(segmentsOf(dir))],
-    ['the log removed', (dir) => segmentsOf(dir).forEach((file) => void rmSync(file))],
-  ),
+  ['the first record of the log zeroed', (dir) => zeroFirst(segmentsOf(dir))],
+  ['the log removed', (dir) => segmentsOf(dir).forEach((file) => void rmSync(file))],
 ])(
   'C12: %s: the member refuses to start under its id',
   async (what, damage) => {

@@ -7,7 +7,6 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { framesOf, segmentsOf, usedBytes } from '../../support/byte-editor.js';
 import { TestCluster } from '../../support/cluster.js';
-import { inLongRows } from '../../support/drill.js';
 import {
   endOf,
   memberOf,
@@ -55,14 +54,7 @@ const FAILURES: readonly Failure[] = [
   ['C5', 'a write of the leader fails', 'leader', WRITES, 'error=EIO:when=1', 'EIO'],
   ['C6', 'a write of a follower fails once', 'follower', WRITES, 'error=EIO:when=1', 'EIO'],
   ['C17', 'the file system turns read-only', 'follower', WRITES, 'error=EROFS', 'EROFS'],
-  ...inLongRows<Failure>([
-    'C5',
-    'every write of a follower fails',
-    'follower',
-    WRITES,
-    'error=EIO',
-    'EIO',
-  ]),
+  ['C5', 'every write of a follower fails', 'follower', WRITES, 'error=EIO', 'EIO'],
 ];
 
 test.for(FAILURES)(

@@ -14,7 +14,7 @@ import {
   usedBytesOf,
 } from '../../support/byte-editor.js';
 import { TestCluster, type TestMember } from '../../support/cluster.js';
-import { inLongRows, until } from '../../support/drill.js';
+import { until } from '../../support/drill.js';
 import {
   leaveBehind,
   memberOf,
@@ -71,12 +71,10 @@ type Flip = readonly [
 test.each<Flip>([
   ['log', /^\d+\.log$/, somewhere, false],
   ['table-index', /^\d+\.ldb$/, inIndex, true],
-  ...inLongRows<Flip>(
-    ['table', /^\d+\.ldb$/, somewhere, true],
-    ['table-footer', /^\d+\.ldb$/, inFooter, true],
-    ['MANIFEST', /^MANIFEST-/, somewhere, true],
-    ['CURRENT', /^CURRENT$/, somewhere, true],
-  ),
+  ['table', /^\d+\.ldb$/, somewhere, true],
+  ['table-footer', /^\d+\.ldb$/, inFooter, true],
+  ['MANIFEST', /^MANIFEST-/, somewhere, true],
+  ['CURRENT', /^CURRENT$/, somewhere, true],
 ])(
   'C11, C13: a bit of the state flipped in its %s: nothing of it is served',
   async (...of) => {

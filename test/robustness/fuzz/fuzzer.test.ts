@@ -1,9 +1,9 @@
 /** Goal: the fuzzer finds what is there to be found. Method: a target that only coverage leads through. */
 import { expect, it } from 'vitest';
-import { createRandom } from '../../support/storage/wal-support.js';
 import { Coverage } from '../../fuzz/coverage.js';
 import { fuzz } from '../../fuzz/engine.js';
 import { LOCKED } from '../../fuzz/locked.js';
+import { createRandom } from '../../support/storage/wal-support.js';
 
 const INPUTS = 400_000;
 

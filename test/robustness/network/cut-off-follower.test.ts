@@ -4,7 +4,12 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { type Client, connect, type Discovery, type SessionState } from '../../../src/client/index.js';
+import {
+  type Client,
+  connect,
+  type Discovery,
+  type SessionState,
+} from '../../../src/client/index.js';
 import { CONFIRMATION_AGE_MS_MAX } from '../../../src/types/limits.js';
 import { TestCluster, type TestMember } from '../../support/cluster.js';
 import { figure, seconds, until } from '../../support/drill.js';

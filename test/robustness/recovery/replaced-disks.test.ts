@@ -1,7 +1,7 @@
 /**
  * Goal: a cluster grows, has every disk replaced and shrinks again while it works, and nobody notices.
  * Method: three members become five and three again, under writes, watches and sessions; each newcomer is killed once,
- * at a random moment of its joining. `node test/tools/drill.mjs replaced-disks`: at full rates, and how long the pauses are.
+ * at a random moment of its joining. `node test/tools/drill.mjs recovery/replaced-disks`: at full rates, and how long the pauses are.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -1,7 +1,10 @@
-/** Those that follow on the seeds of `sim.test.ts`. */
-import { range, testSeeds } from '../../sim/range.js';
-import { baseSeed, MORE_SEEDS, SEEDS } from '../../sim/seeds.js';
+/** The long simulation: the seeds that follow those of the integration tier. */
+import { test } from 'vitest';
+import { MINUTE_MS, runTool } from '../../support/tools.js';
+import { freshSeed } from '../../tiers.mjs';
 
-const first = (baseSeed() + SEEDS) >>> 0;
+const SEEDS = 200;
 
-testSeeds(range(first, MORE_SEEDS), `${MORE_SEEDS} more seeds from ${first}`);
+test(`${SEEDS} fresh seeds violate no guarantee`, { timeout: 30 * MINUTE_MS }, async () => {
+  await runTool('test/tools/simulate.mjs', '--first', freshSeed() + 100, '--seeds', SEEDS);
+});

@@ -15,7 +15,14 @@ import { crc32c, LOG_BLOCK_BYTES, Manifest } from '../../../src/storage/level/ve
 import { createLevelDatabases } from '../../../src/storage/level-state-database.js';
 import { collect } from '../../support/contract/state-database.js';
 import { redact } from '../../support/redact.js';
-import { FIRST, LAST, MIDDLE, piece, tablesAdded, WHOLE } from '../../support/storage/level-support.js';
+import {
+  FIRST,
+  LAST,
+  MIDDLE,
+  piece,
+  tablesAdded,
+  WHOLE,
+} from '../../support/storage/level-support.js';
 
 const SEEDS = 120;
 const MEGABYTES_MAX = 400;

@@ -20,7 +20,13 @@ import { MemoryDisk } from '../../../src/storage/memory-disk.js';
 import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
 import { openMemoryStorage, openStorage } from '../../../src/storage/open.js';
 import { mutate } from '../../support/storage/mutations.js';
-import { LAST_INDEX, type Start, type Stored, startMember, storeMember } from '../../support/storage/stored-member.js';
+import {
+  LAST_INDEX,
+  type Start,
+  type Stored,
+  startMember,
+  storeMember,
+} from '../../support/storage/stored-member.js';
 import { createRandom } from '../../support/storage/wal-support.js';
 
 const MEMORY_SEEDS = 300;

@@ -4,7 +4,6 @@
  * again, and whoever can come back must hold the same as the others.
  */
 import { expect, test } from 'vitest';
-import { redact } from '../../support/redact.js';
 import { DamagedCluster, flipEntry, flipLog } from '../../sim/damage.js';
 import { FaultAtlas } from '../../sim/faults/atlas.js';
 import {
@@ -16,6 +15,7 @@ import {
 } from '../../sim/faults/disk.js';
 import type { SimMember } from '../../sim/sim-member.js';
 import { SeededRandom } from '../../sim/world.js';
+import { redact } from '../../support/redact.js';
 
 /** Checkpoints often, so that states and short logs are there to be damaged. */
 const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logKeptBytes: 0 };

@@ -4,7 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { nodeOf } from '../../../src/client/core/operation.js';
-import { RollFiles, RollKeeper, type SavedRoll } from '../../../src/client/discovery/saved-rolls.js';
+import {
+  RollFiles,
+  RollKeeper,
+  type SavedRoll,
+} from '../../../src/client/discovery/saved-rolls.js';
 import { decodeInstance } from '../../../src/codec/instance.js';
 import { SILENT } from '../../../src/roll/view.js';
 import type { Instance } from '../../../src/types/instance.js';

@@ -10,7 +10,13 @@ import {
 import { ByteWriter } from '../../../src/codec/cursor.js';
 import { encodeInstance } from '../../../src/codec/instance.js';
 import { type ApplyResult, Tree } from '../../../src/tree/tree.js';
-import type { Command, CommandBody, Create, Register, Transact } from '../../../src/types/command.js';
+import type {
+  Command,
+  CommandBody,
+  Create,
+  Register,
+  Transact,
+} from '../../../src/types/command.js';
 import {
   asMemberId,
   asRevision,

@@ -5,9 +5,9 @@ import { runPicked } from '../../../src/client/discovery/run.js';
 import { balancingTerms } from '../../../src/client/discovery/terms.js';
 import type { AcquireOptions, BalancingOptions } from '../../../src/client/index.js';
 import { SILENT } from '../../../src/roll/view.js';
+import { TestTime } from '../../support/client/test-time.js';
 import { seeded } from './balancers/support.js';
 import { instances, MOST } from './health/fixtures.js';
-import { TestTime } from '../../support/client/test-time.js';
 
 test('calls that a panic sends past the probes of a breaker end like others', async () => {
   const time = new TestTime();

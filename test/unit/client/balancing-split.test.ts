@@ -6,9 +6,9 @@ import type { DiscoverOptions } from '../../../src/client/index.js';
 import { fieldsOf } from '../../../src/roll/split.js';
 import { SILENT } from '../../../src/roll/view.js';
 import type { Instance } from '../../../src/types/instance.js';
+import { TestTime } from '../../support/client/test-time.js';
 import { instance } from '../../support/instance.js';
 import { deviations, seeded } from './balancers/support.js';
-import { TestTime } from '../../support/client/test-time.js';
 
 const KEYS = Array.from({ length: 2_000 }, (_, place) => `user-${place}`);
 

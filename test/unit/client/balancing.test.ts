@@ -5,9 +5,9 @@ import { balancingTerms } from '../../../src/client/discovery/terms.js';
 import type { DiscoverOptions, HealthEvent, Picked } from '../../../src/client/index.js';
 import { SILENT } from '../../../src/roll/view.js';
 import type { Instance } from '../../../src/types/instance.js';
+import { TestTime } from '../../support/client/test-time.js';
 import { collect } from '../../support/collect.js';
 import { instance } from '../../support/instance.js';
-import { TestTime } from '../../support/client/test-time.js';
 
 function setUp(options: DiscoverOptions, ...instances: readonly Instance[]) {
   const time = new TestTime();

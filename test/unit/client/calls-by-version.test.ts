@@ -5,9 +5,9 @@ import type { Called } from '../../../src/client/discovery/call-book.js';
 import { balancingTerms } from '../../../src/client/discovery/terms.js';
 import { fieldsOf } from '../../../src/roll/split.js';
 import { SILENT } from '../../../src/roll/view.js';
+import { TestTime } from '../../support/client/test-time.js';
 import { instance } from '../../support/instance.js';
 import { seeded } from './balancers/support.js';
-import { TestTime } from '../../support/client/test-time.js';
 
 test('calls are counted by version and share, and only a failure of the new version is urgent', () => {
   const counted: Omit<Called, 'service'>[] = [];

@@ -6,9 +6,9 @@ import { balancingTerms } from '../../../src/client/discovery/terms.js';
 import type { AcquireOptions, CallEvent, Picked } from '../../../src/client/index.js';
 import { SILENT } from '../../../src/roll/view.js';
 import { RollcallError } from '../../../src/types/errors.js';
+import { firstChoice, settle, TestTime } from '../../support/client/test-time.js';
 import { instance } from '../../support/instance.js';
 import { collectUncaught } from '../../support/uncaught.js';
-import { firstChoice, settle, TestTime } from '../../support/client/test-time.js';
 
 function setUp(...ids: readonly string[]) {
   const time = new TestTime();

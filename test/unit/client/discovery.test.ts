@@ -10,9 +10,9 @@ import type * as wire from '../../../src/gen/index.js';
 import { RollcallError } from '../../../src/types/errors.js';
 import { asRevision } from '../../../src/types/ids.js';
 import type { InstanceState } from '../../../src/types/instance.js';
+import { firstChoice, settle, TestTime } from '../../support/client/test-time.js';
 import { errorWith } from '../../support/errors.js';
 import { instanceNode } from '../../support/instance.js';
-import { firstChoice, settle, TestTime } from '../../support/client/test-time.js';
 
 function setUp(filter?: InstanceFilter, signal?: AbortSignal) {
   const time = new TestTime();

@@ -5,8 +5,8 @@ import { runPicked } from '../../../src/client/discovery/run.js';
 import { balancingTerms } from '../../../src/client/discovery/terms.js';
 import type { AcquireOptions } from '../../../src/client/index.js';
 import { SILENT } from '../../../src/roll/view.js';
-import { instances, LEAST } from './health/fixtures.js';
 import { settle, TestTime } from '../../support/client/test-time.js';
+import { instances, LEAST } from './health/fixtures.js';
 
 function setUp(count = 5) {
   const time = new TestTime();

@@ -3,8 +3,8 @@ import { expect, test } from 'vitest';
 import type { TreeWatch } from '../../../src/client/core/watch.js';
 import { OwnNode } from '../../../src/client/discovery/own-node.js';
 import type { Instance } from '../../../src/types/instance.js';
-import { mentioning } from '../../support/errors.js';
 import { node, snapshot } from '../../support/client/known-setup.js';
+import { mentioning } from '../../support/errors.js';
 
 const OURS = 5;
 

@@ -8,9 +8,9 @@ import type { RollEvent, WatchEvent, WatchOptions } from '../../../src/client/in
 import type * as wire from '../../../src/gen/index.js';
 import { RollcallError } from '../../../src/types/errors.js';
 import { asRevision } from '../../../src/types/ids.js';
+import { settle, TestTime } from '../../support/client/test-time.js';
 import { errorWith } from '../../support/errors.js';
 import { instanceNode } from '../../support/instance.js';
-import { settle, TestTime } from '../../support/client/test-time.js';
 
 type End = 'close' | 'abort' | 'return' | 'break';
 

@@ -8,9 +8,9 @@ import { SessionPool } from '../../../src/client/discovery/registrations.js';
 import { firstHistory } from '../../../src/types/history.js';
 import { asClusterId } from '../../../src/types/ids.js';
 import type { InstanceSpec } from '../../../src/types/instance.js';
-import { spec } from '../../support/instance.js';
 import { A, failure, setUp } from '../../support/client/connection-setup.js';
 import { firstChoice } from '../../support/client/test-time.js';
+import { spec } from '../../support/instance.js';
 
 const SPEC = spec({ service: 's', id: 'i', port: 80 });
 const PATH = '/services/s/i';

@@ -4,10 +4,17 @@ import { closeSync, constants, openSync, readdirSync, rmSync, writeFileSync } fr
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { fileName, RollFiles } from '../../../src/client/discovery/saved-rolls.js';
+import {
+  instance,
+  keeping,
+  newFolder,
+  roll,
+  SUBJECT,
+  source,
+} from '../../support/client/saved-setup.js';
 import { until } from '../../support/drill.js';
 import { needs } from '../../support/needs.js';
 import { SmallDisk, tmpfsMissing } from '../../support/small-disk.js';
-import { instance, keeping, newFolder, roll, SUBJECT, source } from '../../support/client/saved-setup.js';
 
 describe('a client', () => {
   test('writes what is new, and again only after five seconds', async () => {

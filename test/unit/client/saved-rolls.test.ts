@@ -2,10 +2,18 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { RollFiles, type SavedRoll } from '../../../src/client/discovery/saved-rolls.js';
 import { SILENT } from '../../../src/roll/view.js';
-import { until } from '../../support/drill.js';
-import { events, idsOf, nodes, setUp, shown, snapshot, suspects } from '../../support/client/known-setup.js';
+import {
+  events,
+  idsOf,
+  nodes,
+  setUp,
+  shown,
+  snapshot,
+  suspects,
+} from '../../support/client/known-setup.js';
 import { instances, keeping, newFolder, roll, SUBJECT } from '../../support/client/saved-setup.js';
 import { settle, TestTime } from '../../support/client/test-time.js';
+import { until } from '../../support/drill.js';
 
 describe('a view without a member', () => {
   async function started(saved: SavedRoll | undefined, ageMs = 0) {

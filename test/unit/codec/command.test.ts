@@ -14,9 +14,9 @@ import type { CommandBody, Envelope } from '../../../src/types/command.js';
 import { asMemberId, asSessionId } from '../../../src/types/ids.js';
 import { TRANSACTION_OPERATIONS_MAX } from '../../../src/types/limits.js';
 import { FIRST_VERSION, KNOWN_VERSION } from '../../../src/types/version.js';
+import { anyBody } from '../../support/codec/command-arbitraries.js';
 import { mentioning } from '../../support/errors.js';
 import { entryBytes, versionOf } from '../../support/tree/driver.js';
-import { anyBody } from '../../support/codec/command-arbitraries.js';
 
 const count = fc.oneof(fc.nat(), fc.maxSafeNat());
 const envelopeFor = (kind: Envelope['kind']): fc.Arbitrary<Envelope> =>

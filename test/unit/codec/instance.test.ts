@@ -12,8 +12,8 @@ import { addressProblem } from '../../../src/codec/place.js';
 import { asRevision } from '../../../src/types/ids.js';
 import type { InstanceSpec } from '../../../src/types/instance.js';
 import type { NodeStat, Override, TreeNode } from '../../../src/types/node.js';
-import { instanceNode } from '../../support/instance.js';
 import { anyName, anyStat } from '../../support/codec/command-arbitraries.js';
+import { instanceNode } from '../../support/instance.js';
 
 const key = fc.string({ maxLength: 10 }).filter((text) => text !== '__proto__');
 const anySpec: fc.Arbitrary<InstanceSpec> = fc.record({

@@ -14,7 +14,11 @@ import {
 import { firstHistory } from '../../../src/types/history.js';
 import { asClusterId, asIndex, asMemberId, asTerm } from '../../../src/types/ids.js';
 import type { PeerHello } from '../../../src/types/peer.js';
-import { anyForward, anyPeerMessage, encodePeerMessages } from '../../support/codec/peer-arbitraries.js';
+import {
+  anyForward,
+  anyPeerMessage,
+  encodePeerMessages,
+} from '../../support/codec/peer-arbitraries.js';
 
 describe('peer messages', () => {
   it('come back as they went, many in one payload', () => {

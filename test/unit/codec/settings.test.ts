@@ -2,7 +2,11 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeSettings, encodeSettings, settingsProblem } from '../../../src/codec/settings.js';
-import { NO_SETTINGS, SERVICE_POLICIES, type ServiceSettings } from '../../../src/types/settings.js';
+import {
+  NO_SETTINGS,
+  SERVICE_POLICIES,
+  type ServiceSettings,
+} from '../../../src/types/settings.js';
 import { mentioning } from '../../support/errors.js';
 
 const json = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));

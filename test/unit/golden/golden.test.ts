@@ -2,7 +2,7 @@
  * Goal: what a member writes to its disk today, one of tomorrow reads. The files in `files/` were written
  * by the code of their day: they must decode to the values they stand for, and those values must encode to
  * the same bytes. A change of layout fails here; one that is meant needs a new format version, code that
- * reads the old one, and files for both. `ROLLCALL_GOLDEN=write npx vitest run test/golden` writes them.
+ * reads the old one, and files for both. `ROLLCALL_GOLDEN=write npx vitest run test/unit/golden` writes them.
  */
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';

@@ -5,8 +5,8 @@ import { AssertionError } from '../../../src/types/assert.js';
 import { asIndex, asMemberId, asTerm } from '../../../src/types/ids.js';
 import type { SnapshotMeta } from '../../../src/types/log.js';
 import { KNOWN_VERSION } from '../../../src/types/version.js';
-import { Cluster } from './support/cluster.js';
 import { configurationOf } from '../../support/raft/entries.js';
+import { Cluster } from './support/cluster.js';
 import { forge } from './support/forge.js';
 import { logOf, send } from './support/thesis.js';
 

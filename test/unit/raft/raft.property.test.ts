@@ -8,8 +8,8 @@ import { describe, expect, it } from 'vitest';
 import { describeConfiguration } from '../../../src/raft/describe.js';
 import type { RaftMessage } from '../../../src/types/message.js';
 import type { Random } from '../../../src/types/ports.js';
-import { Cluster } from './support/cluster.js';
 import { batchOf, configurationOf } from '../../support/raft/entries.js';
+import { Cluster } from './support/cluster.js';
 
 /** A small generator (xorshift) so that one seed repeats one walk. */
 function randomFrom(seed: number): Random {

@@ -1,7 +1,7 @@
 /** One test for each claim of Ongaro's thesis beyond the basic algorithm, by section. */
 import { describe, expect, it } from 'vitest';
-import { Cluster, TICKS } from './support/cluster.js';
 import { batchOf, configurationOf, idOf } from '../../support/raft/entries.js';
+import { Cluster, TICKS } from './support/cluster.js';
 import { forge } from './support/forge.js';
 import { answers, ELECTION, elected, from, logOf, propose, send } from './support/thesis.js';
 

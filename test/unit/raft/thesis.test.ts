@@ -4,8 +4,8 @@
  * own provocation. What goes beyond chapter 3.9 is in `thesis-extensions.test.ts`.
  */
 import { describe, expect, it } from 'vitest';
-import { Cluster, TICKS } from './support/cluster.js';
 import { idOf } from '../../support/raft/entries.js';
+import { Cluster, TICKS } from './support/cluster.js';
 import { answers, ELECTION, elected, from, logOf, propose, send } from './support/thesis.js';
 
 describe('thesis 3.3: terms', () => {

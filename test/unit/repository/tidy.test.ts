@@ -8,7 +8,12 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { listFiles } from '../../../scripts/staleness.mjs';
 import { cycleProblems } from '../../support/tidy/cycles.js';
-import { clockProblems, importProblems, LAYERS, purityProblems } from '../../support/tidy/layers.js';
+import {
+  clockProblems,
+  importProblems,
+  LAYERS,
+  purityProblems,
+} from '../../support/tidy/layers.js';
 import {
   deadFiles,
   defaultExportProblems,
@@ -21,6 +26,7 @@ import {
   wordProblems,
 } from '../../support/tidy/rules.js';
 import { codeOnly, functionsOf, importsOf } from '../../support/tidy/source.js';
+import { tierProblems } from '../../support/tidy/tiers.js';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const CODE = /\.(tsx?|mjs|js)$/;
@@ -110,6 +116,13 @@ describe('the repository', () => {
     expect(over(tests, focusProblems)).toEqual([]);
   });
 
+  test('keeps every test in a tier, and real time out of npm test', () => {
+    const checked = new Map(
+      [...read('test')].filter(([path]) => path !== 'test/unit/repository/tidy.test.ts'),
+    );
+    expect(over(checked, tierProblems)).toEqual([]);
+  });
+
   test('exports by name', () => {
     expect(over(src, defaultExportProblems)).toEqual([]);
   });
@@ -117,8 +130,10 @@ describe('the repository', () => {
   test('has no forgotten files', () => {
     const twins = [...src.keys()].filter((path) => TWIN.test(path));
     expect(deadFiles(src, [...ENTRIES, ...twins])).toEqual([]);
-    const runs = [...tests.keys()].filter((path) => /\.(test(-d)?|fault)\.ts$/.test(path));
-    const started = [...tests.keys()].filter((path) => path.startsWith('test/support/programs/'));
+    const runs = [...tests.keys()].filter((path) => path.endsWith('.test.ts'));
+    const started = [...tests.keys()].filter(
+      (path) => path.startsWith('test/support/programs/') || path === 'test/support/tier-setup.ts',
+    );
     expect(deadFiles(tests, [...runs, ...started])).toEqual([]);
     const unusedByTests = new Set(deadFiles(new Map([...src, ...tests]), runs));
     expect(twins.filter((path) => unusedByTests.has(`${path}: unused`))).toEqual([]);
@@ -278,6 +293,25 @@ describe('the checks', () => {
     expect(fileNameProblems('src/tree/apply.ts')).toEqual([]);
     expect(headerProblems('a.ts', "import 'b';")).toHaveLength(1);
     expect(headerProblems('a.ts', '#!/usr/bin/env node\n/** Owns a. */')).toEqual([]);
+  });
+
+  test.each([
+    'await sleep(10);',
+    'await new Promise((resolve) => setTimeout(resolve, 10));',
+    'expect(performance.now() - startedMs).toBeLessThan(10);',
+    'expect(Date.now() - startedMs).toBeLessThan(10);',
+    'const seed = Math.random();',
+    '}, 5_000);',
+    "import { connect } from '../../../src/client/index.js';",
+  ])('%s is rejected in test/protocol and allowed in test/integration', (source) => {
+    expect(tierProblems('test/protocol/a.test.ts', source)).toHaveLength(1);
+    expect(tierProblems('test/integration/a.test.ts', source)).toEqual([]);
+  });
+
+  test('a test file outside of the tiers is rejected, and a helper is not', () => {
+    expect(tierProblems('test/support/a.test.ts', '')).toHaveLength(1);
+    expect(tierProblems('test/a.test.ts', '')).toHaveLength(1);
+    expect(tierProblems('test/support/a.ts', 'await sleep(10);')).toEqual([]);
   });
 
   test('focused and muted tests are found, a reasoned skip is free', () => {

@@ -3,7 +3,11 @@ import { expect, test } from 'vitest';
 import { MemberQuestions, type QuestionsPorts } from '../../../src/server/membership/changes.js';
 import { Peers } from '../../../src/server/peers.js';
 import { asMemberId } from '../../../src/types/ids.js';
-import { done, type MembershipAnswer, type MembershipRequest } from '../../../src/types/membership.js';
+import {
+  done,
+  type MembershipAnswer,
+  type MembershipRequest,
+} from '../../../src/types/membership.js';
 
 const long = 'x'.repeat(600);
 const self = { self: asMemberId('r2'), boot: 1 };

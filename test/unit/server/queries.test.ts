@@ -9,7 +9,15 @@ import {
   WHOLE_ANSWER_BYTES_MAX,
 } from '../../../src/types/limits.js';
 import { textsOf } from '../../support/names.js';
-import { bytes, create, Driver, register, remove, set, setQuota } from '../../support/tree/driver.js';
+import {
+  bytes,
+  create,
+  Driver,
+  register,
+  remove,
+  set,
+  setQuota,
+} from '../../support/tree/driver.js';
 import { openGate } from './open-gate.js';
 import { rev, Solo, sid } from './support.js';
 import { Setting } from './watch-setting.js';

@@ -16,7 +16,15 @@ import type { MemberLog } from '../../sim/checkers/inside/member-log.js';
 import { Monotony } from '../../sim/checkers/inside/monotony.js';
 import { Promises } from '../../sim/checkers/inside/promises.js';
 import { States } from '../../sim/checkers/inside/states.js';
-import { A, B, hardState, raftAt, recovered, run, Setting } from '../../sim/checkers/proof/setting.js';
+import {
+  A,
+  B,
+  hardState,
+  raftAt,
+  recovered,
+  run,
+  Setting,
+} from '../../sim/checkers/proof/setting.js';
 
 describe('logs', () => {
   it('with the same entries in other pieces match', () => {

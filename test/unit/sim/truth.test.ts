@@ -7,8 +7,8 @@ import { noopRun } from '../../../src/raft/log.js';
 import { Tree } from '../../../src/tree/tree.js';
 import { asIndex, asTerm } from '../../../src/types/ids.js';
 import type { Run } from '../../../src/types/log.js';
-import { create, entryBytes, openBody } from '../../support/tree/driver.js';
 import { TruthLog } from '../../sim/checkers/truth.js';
+import { create, entryBytes, openBody } from '../../support/tree/driver.js';
 
 describe('the truth', () => {
   const entry = (index: number, bytes: Uint8Array, kind: Run['kind'] = 'command') => ({

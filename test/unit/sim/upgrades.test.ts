@@ -5,10 +5,10 @@
  */
 import { expect, test } from 'vitest';
 import { KNOWN_VERSION } from '../../../src/types/version.js';
-import { redact } from '../../support/redact.js';
 import { DamagedCluster } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
 import { askUpgrade, BY } from '../../sim/upgrading.js';
+import { redact } from '../../support/redact.js';
 
 const [NOW, NEXT] = [KNOWN_VERSION, KNOWN_VERSION + 1];
 const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logKeptBytes: 0 };

@@ -5,10 +5,10 @@
  */
 import { expect, test } from 'vitest';
 import { KNOWN_VERSION } from '../../../src/types/version.js';
-import { redact } from '../../support/redact.js';
 import { DamagedCluster } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
 import { askUpgrade } from '../../sim/upgrading.js';
+import { redact } from '../../support/redact.js';
 
 /** This build's, and the one after it. */
 const [NOW, NEXT] = [KNOWN_VERSION, KNOWN_VERSION + 1];

@@ -11,7 +11,12 @@ import { createCryptoRandom } from '../../../src/storage/open.js';
 import { readStoredJson, writeStoredJson } from '../../../src/storage/stored-json.js';
 import { firstHistory } from '../../../src/types/history.js';
 import { asClusterId, asMemberId } from '../../../src/types/ids.js';
-import { createRandom, createStoppingDisk, FOUNDERS, settleAll } from '../../support/storage/wal-support.js';
+import {
+  createRandom,
+  createStoppingDisk,
+  FOUNDERS,
+  settleAll,
+} from '../../support/storage/wal-support.js';
 
 const IDENTITY: Identity = {
   memberId: asMemberId('00000000000000ab'),

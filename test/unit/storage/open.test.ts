@@ -14,7 +14,15 @@ import { firstHistory } from '../../../src/types/history.js';
 import { asClusterId, asMemberId } from '../../../src/types/ids.js';
 import { metaAt, rowOf } from '../../support/contract/state-database.js';
 import { errorWith } from '../../support/errors.js';
-import { base, createRandom, entries, entriesOf, FOUNDERS, run, vote } from '../../support/storage/wal-support.js';
+import {
+  base,
+  createRandom,
+  entries,
+  entriesOf,
+  FOUNDERS,
+  run,
+  vote,
+} from '../../support/storage/wal-support.js';
 
 const IDENTITY: Identity = {
   memberId: asMemberId('00000000000000ab'),

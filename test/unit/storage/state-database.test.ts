@@ -9,7 +9,12 @@ import {
   encodeStoredMeta,
   StateDamage,
 } from '../../../src/storage/state-database.js';
-import { collect, describeStateDatabases, metaAt, rowOf } from '../../support/contract/state-database.js';
+import {
+  collect,
+  describeStateDatabases,
+  metaAt,
+  rowOf,
+} from '../../support/contract/state-database.js';
 
 describeStateDatabases('LevelDB', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'rollcall-state-'));

@@ -14,7 +14,13 @@ import {
 } from '../../../src/transport/memory-network.js';
 import { firstHistory } from '../../../src/types/history.js';
 import type { Random } from '../../../src/types/ports.js';
-import { CLUSTER, forward, heartbeat, memberId, Recorder } from '../../support/contract/transport.js';
+import {
+  CLUSTER,
+  forward,
+  heartbeat,
+  memberId,
+  Recorder,
+} from '../../support/contract/transport.js';
 
 /** Runs what is due in order of time, then of scheduling. */
 class Timeline {

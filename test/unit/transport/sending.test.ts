@@ -24,8 +24,8 @@ import {
   PEER_WINDOW_BYTES,
 } from '../../../src/types/limits.js';
 import type { PeerMessage } from '../../../src/types/peer.js';
-import { forward, heartbeat, memberId } from '../../support/contract/transport.js';
 import { collect } from '../../support/collect.js';
+import { forward, heartbeat, memberId } from '../../support/contract/transport.js';
 
 const A = memberId('a');
 const B = memberId('b');

@@ -13,7 +13,16 @@ import { TEXT_BYTES_MAX } from '../../../src/types/limits.js';
 import { rootOf } from '../../../src/types/namespace.js';
 import { NULL_DATA } from '../../../src/types/node.js';
 import { eventWith } from '../../support/event-with.js';
-import { create, Driver, openBody, register, remove, set, setAcl, setQuota } from '../../support/tree/driver.js';
+import {
+  create,
+  Driver,
+  openBody,
+  register,
+  remove,
+  set,
+  setAcl,
+  setQuota,
+} from '../../support/tree/driver.js';
 import { anyWideScript, type Step } from './scripts.js';
 
 /** A store of rows: applies slices, hands everything out in key order. */

@@ -2,7 +2,17 @@
 import { describe, expect, it } from 'vitest';
 import type { CommandBody } from '../../../src/types/command.js';
 import type { Departure } from '../../../src/types/record.js';
-import { A, bytes, create, Driver, MEMBER, register, remove, rev, sid } from '../../support/tree/driver.js';
+import {
+  A,
+  bytes,
+  create,
+  Driver,
+  MEMBER,
+  register,
+  remove,
+  rev,
+  sid,
+} from '../../support/tree/driver.js';
 
 const PATH = '/services/web/a';
 

@@ -4,7 +4,18 @@ import { encodeSettings } from '../../../src/codec/settings.js';
 import type { SetOverride, SetSettings } from '../../../src/types/command.js';
 import { NO_SETTINGS } from '../../../src/types/settings.js';
 import { mentioning } from '../../support/errors.js';
-import { A, bytes, create, Driver, MEMBER, register, remove, rev, set, sid } from '../../support/tree/driver.js';
+import {
+  A,
+  bytes,
+  create,
+  Driver,
+  MEMBER,
+  register,
+  remove,
+  rev,
+  set,
+  sid,
+} from '../../support/tree/driver.js';
 
 const newest = { before: rev(0), limit: 100 };
 const acts = (driver: Driver) =>

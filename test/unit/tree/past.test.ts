@@ -11,7 +11,15 @@ import {
   PAST_VALUES_PER_PATH_MAX,
 } from '../../../src/types/limits.js';
 import { rootOf } from '../../../src/types/namespace.js';
-import { type Asking, bytes, create, Driver, register, remove, set } from '../../support/tree/driver.js';
+import {
+  type Asking,
+  bytes,
+  create,
+  Driver,
+  register,
+  remove,
+  set,
+} from '../../support/tree/driver.js';
 
 const ANN = { identities: ['ip:10.0.0.1', 'token:ann'] };
 const BOB = { identities: ['ip:10.0.0.2', 'token:bob'] };

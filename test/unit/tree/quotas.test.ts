@@ -2,7 +2,16 @@
 import { describe, expect, it } from 'vitest';
 import type { CommandBody } from '../../../src/types/command.js';
 import { OVERRIDES_MAX, QUOTAS_MAX } from '../../../src/types/limits.js';
-import { bytes, create, Driver, farDown, register, remove, set, setQuota } from '../../support/tree/driver.js';
+import {
+  bytes,
+  create,
+  Driver,
+  farDown,
+  register,
+  remove,
+  set,
+  setQuota,
+} from '../../support/tree/driver.js';
 
 const usage = (driver: Driver, path: string) =>
   driver.tree.quotas().find((quota) => quota.path === path);

@@ -5,7 +5,15 @@ import { SUBTREE_WALK_NODES_MAX } from '../../../src/types/limits.js';
 import type { Creation } from '../../../src/types/node.js';
 import { comparePaths } from '../../../src/types/path.js';
 import { textsOf } from '../../support/names.js';
-import { bytes, create, Driver, register, remove, setAcl, setQuota } from '../../support/tree/driver.js';
+import {
+  bytes,
+  create,
+  Driver,
+  register,
+  remove,
+  setAcl,
+  setQuota,
+} from '../../support/tree/driver.js';
 
 function planted(paths: readonly string[]): Driver {
   const driver = new Driver();

@@ -3,7 +3,16 @@ import { describe, expect, it } from 'vitest';
 import type { Reapable } from '../../../src/tree/tree.js';
 import type { CommandBody, Guard } from '../../../src/types/command.js';
 import { mentioning } from '../../support/errors.js';
-import { bytes, create, Driver, register, remove, rev, set, sid } from '../../support/tree/driver.js';
+import {
+  bytes,
+  create,
+  Driver,
+  register,
+  remove,
+  rev,
+  set,
+  sid,
+} from '../../support/tree/driver.js';
 
 const reapOf = ({ path, createRevision, modifyRevision, createCount }: Reapable) =>
   ({ kind: 'reap', path, createRevision, modifyRevision, createCount }) as const;

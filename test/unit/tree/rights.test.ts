@@ -5,7 +5,18 @@ import type { Rule } from '../../../src/types/access.js';
 import type { CommandBody } from '../../../src/types/command.js';
 import { RULES_MAX } from '../../../src/types/limits.js';
 import { mentioning } from '../../support/errors.js';
-import { A, bytes, create, openBody, register, remove, rev, set, setQuota, sid } from '../../support/tree/driver.js';
+import {
+  A,
+  bytes,
+  create,
+  openBody,
+  register,
+  remove,
+  rev,
+  set,
+  setQuota,
+  sid,
+} from '../../support/tree/driver.js';
 import { BY, enforced, Guarded, holder, ROOT_USER, setRule } from './guarded.js';
 
 const drain = { kind: 'setOverride', service: 'web', id: 'a', action: 'drain' } as const;

@@ -3,7 +3,14 @@ import { describe, expect, it } from 'vitest';
 import { decodeInstance } from '../../../src/codec/instance.js';
 import type { RecallInstance } from '../../../src/types/command.js';
 import { asTerm, type SessionId } from '../../../src/types/ids.js';
-import { create, Driver, openBody, register, secretHash, setQuota } from '../../support/tree/driver.js';
+import {
+  create,
+  Driver,
+  openBody,
+  register,
+  secretHash,
+  setQuota,
+} from '../../support/tree/driver.js';
 
 function end(driver: Driver, session: SessionId) {
   const { epoch, lastRevision } = driver.tree.session(session)!;

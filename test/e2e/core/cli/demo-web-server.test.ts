@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect, type RollEvent } from '../../../../src/client/index.js';
-import { Harness } from '../../../support/doors/grpc/harness.js';
 import { MAIN } from '../../../support/cluster.js';
+import { Harness } from '../../../support/doors/grpc/harness.js';
 import { LinkProxy } from '../../../support/proxy.js';
 
 const PROGRAM = join(dirname(MAIN), 'web-server.js');

@@ -3,9 +3,9 @@ import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
+import { ConsulHarness } from '../../../support/doors/consul/asking.js';
 import { has } from '../../../support/languages.js';
 import { needs } from '../../../support/needs.js';
-import { ConsulHarness } from '../../../support/doors/consul/asking.js';
 
 const PAGE = new URL('../../../../docs/consul.md', import.meta.url);
 const COMMAND = /^\$ (curl .*)$/gm;

@@ -7,9 +7,9 @@ import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { ROUTES_TEXT } from '../../../../src/doors/http/routes/table.js';
 import { openHttpDoor } from '../../../../src/doors/http/server.js';
+import { Harness } from '../../../support/doors/grpc/harness.js';
 import { has } from '../../../support/languages.js';
 import { needs } from '../../../support/needs.js';
-import { Harness } from '../../../support/doors/grpc/harness.js';
 
 const PAGE = new URL('../../../../docs/http.md', import.meta.url);
 const COMMAND = /^\$ (curl .*)$/gm;

@@ -1,6 +1,7 @@
 /** The search itself: that it goes through all of a small world, and that it finds bugs by the shortest way. */
 import { spawnSync } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import type { Findings } from '../../../support/raft/worlds/search.js';
 import {
   applyPatch,
   compile,
@@ -9,7 +10,6 @@ import {
   openFields,
   programOf,
 } from '../../../tools/builds.mjs';
-import type { Findings } from '../../../support/raft/worlds/search.js';
 
 const builds: string[] = [];
 let compiled = '';

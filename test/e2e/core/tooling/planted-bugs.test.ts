@@ -20,9 +20,10 @@ interface Plant {
   }[];
 }
 
-const tables = readdirSync(import.meta.dirname).filter((name) => name.endsWith('.json'));
+const TABLES = join(import.meta.dirname, '../../../sim/planted');
+const tables = readdirSync(TABLES).filter((name) => name.endsWith('.json'));
 const plants = tables.flatMap(
-  (name) => JSON.parse(readFileSync(join(import.meta.dirname, name), 'utf8')) as Plant[],
+  (name) => JSON.parse(readFileSync(join(TABLES, name), 'utf8')) as Plant[],
 );
 
 describe('each planted bug', () => {

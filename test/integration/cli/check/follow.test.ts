@@ -8,9 +8,9 @@ import { type CheckTerms, followCheck, type Told } from '../../../../src/cli/che
 import type { CheckTarget } from '../../../../src/cli/parse.js';
 import type { Instance, InstanceState } from '../../../../src/client/index.js';
 import { RollcallError } from '../../../../src/types/errors.js';
+import { httpServer, silentServer } from '../../../support/cli/check/servers.js';
 import { mentioning } from '../../../support/errors.js';
 import { instance } from '../../../support/instance.js';
-import { httpServer, silentServer } from '../../../support/cli/check/servers.js';
 
 /** The part of a registration that a check talks to. */
 class Roll implements Told {

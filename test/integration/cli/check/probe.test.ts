@@ -7,7 +7,12 @@ import { describe, expect, it } from 'vitest';
 import { probe } from '../../../../src/cli/check/probe.js';
 import type { CheckTarget } from '../../../../src/cli/parse.js';
 import { CHECK_BODY_BYTES_MAX } from '../../../../src/types/client-limits.js';
-import { closedPort, grpcServer, httpServer, silentServer } from '../../../support/cli/check/servers.js';
+import {
+  closedPort,
+  grpcServer,
+  httpServer,
+  silentServer,
+} from '../../../support/cli/check/servers.js';
 
 const HOST = '127.0.0.1';
 const patient = (): AbortSignal => new AbortController().signal;

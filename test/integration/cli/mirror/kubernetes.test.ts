@@ -1,9 +1,13 @@
 /** What a Kubernetes says of its Services, as it was seen at version 1.34, is read as its users mean it. */
 import type { ServerResponse } from 'node:http';
 import { expect, test } from 'vitest';
-import { KubernetesSource, type Slice, Slices } from '../../../../src/cli/mirror/kubernetes-source.js';
-import { mentioning } from '../../../support/errors.js';
+import {
+  KubernetesSource,
+  type Slice,
+  Slices,
+} from '../../../../src/cli/mirror/kubernetes-source.js';
 import { httpServer } from '../../../support/cli/check/servers.js';
+import { mentioning } from '../../../support/errors.js';
 
 const SERVICE = 'kubernetes.io/service-name';
 const UP = { ready: true, serving: true, terminating: false };

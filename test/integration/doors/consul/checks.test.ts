@@ -6,8 +6,8 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../../src/client/index.js';
 import { OWN_TAG } from '../../../../src/doors/consul/own.js';
 import { Reach } from '../../../../src/doors/consul/reach.js';
-import { mentioning } from '../../../support/errors.js';
 import { ConsulHarness } from '../../../support/doors/consul/asking.js';
+import { mentioning } from '../../../support/errors.js';
 
 const PATIENCE_MS = 10_000;
 /** Several looks of a member. */

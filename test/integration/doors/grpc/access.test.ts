@@ -5,9 +5,9 @@ import { status } from '@grpc/grpc-js';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { tokenText } from '../../../../src/codec/token.js';
 import { services } from '../../../../src/rpc/definitions.js';
+import { eventually, Harness } from '../../../support/doors/grpc/harness.js';
 import { mentioning } from '../../../support/errors.js';
 import { redact } from '../../../support/redact.js';
-import { eventually, Harness } from '../../../support/doors/grpc/harness.js';
 
 const SECRET = 's'.repeat(43);
 const hash = createHash('sha256').update(SECRET).digest('hex');

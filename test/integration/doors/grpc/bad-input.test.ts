@@ -11,8 +11,8 @@ import { describe, expect, it } from 'vitest';
 import { services } from '../../../../src/rpc/definitions.js';
 import type { Method } from '../../../../src/rpc/shapes.js';
 import { REQUEST_BYTES_MAX } from '../../../../src/types/limits.js';
-import { bytesField as field, numberField as number } from '../../../support/protobuf.js';
 import { compressed, expectAnswers, useThrower } from '../../../support/doors/grpc/thrower.js';
+import { bytesField as field, numberField as number } from '../../../support/protobuf.js';
 
 const { Tree, Catalog } = services;
 const thrower = useThrower();

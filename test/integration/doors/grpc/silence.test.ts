@@ -5,9 +5,9 @@ import { Client, credentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { framed } from '../../../../src/doors/grpc/wire/call.js';
 import { codec, services } from '../../../../src/rpc/definitions.js';
+import { eventually, Harness } from '../../../support/doors/grpc/harness.js';
 import { LinkProxy } from '../../../support/proxy.js';
 import { standStillAtPing } from '../../../support/standstill.js';
-import { eventually, Harness } from '../../../support/doors/grpc/harness.js';
 
 let harness: Harness;
 let proxy: LinkProxy;

@@ -7,7 +7,12 @@ import { connect } from '../../../../src/client/index.js';
 import { ChangeType, type SubscribeResponse } from '../../../../src/gen/index.js';
 import { services } from '../../../../src/rpc/definitions.js';
 import { SESSION_TIMEOUT_MS_MAX } from '../../../../src/types/limits.js';
-import { eventually, Harness, type Incoming, type Talk } from '../../../support/doors/grpc/harness.js';
+import {
+  eventually,
+  Harness,
+  type Incoming,
+  type Talk,
+} from '../../../support/doors/grpc/harness.js';
 
 let harness: Harness;
 beforeAll(async () => {

@@ -13,9 +13,9 @@ import {
   HTTP_REQUESTS_AHEAD_MAX,
 } from '../../../../src/types/limits.js';
 import { SharedCount } from '../../../../src/types/shares.js';
+import { HttpHarness } from '../../../support/doors/http/asking.js';
 import { until } from '../../../support/drill.js';
 import { instance } from '../../../support/instance.js';
-import { HttpHarness } from '../../../support/doors/http/asking.js';
 
 let http: HttpHarness;
 beforeAll(async () => {

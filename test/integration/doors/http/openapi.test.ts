@@ -4,8 +4,8 @@ import { Ajv2020 } from 'ajv/dist/2020.js';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ERROR_CODES } from '../../../../src/types/errors.js';
-import { scaled } from '../../../support/drill.js';
 import { HttpHarness } from '../../../support/doors/http/asking.js';
+import { scaled } from '../../../support/drill.js';
 
 interface Schema {
   readonly type?: string;

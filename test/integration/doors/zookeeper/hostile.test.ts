@@ -3,7 +3,16 @@ import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { OK } from '../../../../src/doors/zookeeper/jute/codes.js';
 import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
 import { NODE_DATA_BYTES_MAX } from '../../../../src/types/limits.js';
-import { create, exists, get, PING, type Request, set, setWatches, Talk } from '../../../support/doors/zookeeper/talk.js';
+import {
+  create,
+  exists,
+  get,
+  PING,
+  type Request,
+  set,
+  setWatches,
+  Talk,
+} from '../../../support/doors/zookeeper/talk.js';
 
 let cluster: TestCluster;
 let witness: Talk;

@@ -1,8 +1,20 @@
 /** What becomes of ZooKeeper's clients when members are cut off or die. */
 import { expect, it, onTestFinished } from 'vitest';
 import { NOT_READ_ONLY, OK } from '../../../../src/doors/zookeeper/jute/codes.js';
-import { startTestCluster, type TestCluster, type TestMember } from '../../../../src/testing/index.js';
-import { CLOSE, create, exists, get, PING, set, Talk } from '../../../support/doors/zookeeper/talk.js';
+import {
+  startTestCluster,
+  type TestCluster,
+  type TestMember,
+} from '../../../../src/testing/index.js';
+import {
+  CLOSE,
+  create,
+  exists,
+  get,
+  PING,
+  set,
+  Talk,
+} from '../../../support/doors/zookeeper/talk.js';
 
 const EPHEMERAL = 1;
 

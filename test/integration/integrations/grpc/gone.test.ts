@@ -6,7 +6,11 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { installResolver } from '../../../../src/integrations/grpc/index.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
 import { until } from '../../../support/drill.js';
-import { createCaller, GENERATIONS, startServer } from '../../../support/integrations/grpc/support.js';
+import {
+  createCaller,
+  GENERATIONS,
+  startServer,
+} from '../../../support/integrations/grpc/support.js';
 
 /** Of grpc-js before it tries again, and of the watch of its health at first. */
 const PAUSE_MS = 250;

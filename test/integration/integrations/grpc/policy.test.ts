@@ -7,7 +7,6 @@ import { installResolver, type ResolverOptions } from '../../../../src/integrati
 import { fieldsOf } from '../../../../src/roll/split.js';
 import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
 import { until } from '../../../support/drill.js';
-import { collectUncaught } from '../../../support/uncaught.js';
 import {
   type Caller,
   createCaller,
@@ -15,6 +14,7 @@ import {
   type NamedServer,
   startServer,
 } from '../../../support/integrations/grpc/support.js';
+import { collectUncaught } from '../../../support/uncaught.js';
 
 const UNAVAILABLE = 14;
 const INVALID = 3;

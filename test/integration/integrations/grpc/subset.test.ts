@@ -7,7 +7,11 @@ import { installResolver, type ResolverOptions } from '../../../../src/integrati
 import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
 import { until } from '../../../support/drill.js';
 import { errorWith } from '../../../support/errors.js';
-import { createCaller, GENERATIONS, startServer } from '../../../support/integrations/grpc/support.js';
+import {
+  createCaller,
+  GENERATIONS,
+  startServer,
+} from '../../../support/integrations/grpc/support.js';
 
 /** A server behind a port that counts its connections, and can refuse them. */
 async function startCounted(name: string) {

@@ -7,8 +7,8 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { AgentOptions, RollAgent } from '../../../../src/integrations/http/agent/index.js';
 import { createAgent } from '../../../../src/integrations/http/agent/index.js';
 import { until } from '../../../support/drill.js';
-import { collectUncaught } from '../../../support/uncaught.js';
 import { listenTo, World } from '../../../support/integrations/http/support.js';
+import { collectUncaught } from '../../../support/uncaught.js';
 
 let world: World;
 const agents: RollAgent[] = [];

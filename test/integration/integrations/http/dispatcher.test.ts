@@ -12,7 +12,13 @@ import {
 import { DISPATCHER_SERVICES_MAX } from '../../../../src/types/client-limits.js';
 import { until } from '../../../support/drill.js';
 import { errorWith } from '../../../support/errors.js';
-import { ask, listenTo, spread, startServer, World } from '../../../support/integrations/http/support.js';
+import {
+  ask,
+  listenTo,
+  spread,
+  startServer,
+  World,
+} from '../../../support/integrations/http/support.js';
 
 let world: World;
 let discovery: Discovery;

@@ -3,9 +3,9 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { beforeEach, expect, it, vi } from 'vitest';
 import { instanceRow } from '../../../../src/cli/rows.js';
 import { type Notice, postNotice, type WebhookTiming } from '../../../../src/cli/watch/hooks.js';
+import { closedPort, httpServer } from '../../../support/cli/check/servers.js';
 import { mentioning } from '../../../support/errors.js';
 import { instance } from '../../../support/instance.js';
-import { closedPort, httpServer } from '../../../support/cli/check/servers.js';
 
 const NOTICE: Notice = {
   type: 'join',

@@ -5,9 +5,9 @@ import { Makings, type Wanted } from '../../../../src/doors/http/page/makings.js
 import { portsOf } from '../../../../src/doors/ports.js';
 import { systemTime } from '../../../../src/time/system.js';
 import { PAGE_MAKINGS_MAX } from '../../../../src/types/limits.js';
-import { PATIENCE_MS } from '../../../support/patience.js';
-import { memberWith } from '../../../support/doors/member.js';
 import { HttpHarness } from '../../../support/doors/http/asking.js';
+import { memberWith } from '../../../support/doors/member.js';
+import { PATIENCE_MS } from '../../../support/patience.js';
 
 let member: HttpHarness;
 beforeAll(async () => {

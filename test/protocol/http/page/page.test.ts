@@ -8,10 +8,10 @@ import { servePage } from '../../../../src/doors/http/page/files.js';
 import { openHttpDoor, withoutPrefix } from '../../../../src/doors/http/server.js';
 import type { Exchange } from '../../../../src/doors/http/visitors.js';
 import type { NowView } from '../../../../src/types/views.js';
+import { Harness } from '../../../support/doors/grpc/harness.js';
 import { until } from '../../../support/drill.js';
 import { mentioning } from '../../../support/errors.js';
 import { redact } from '../../../support/redact.js';
-import { Harness } from '../../../support/doors/grpc/harness.js';
 
 let harness: Harness;
 let base: string;

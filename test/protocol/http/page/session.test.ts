@@ -8,8 +8,8 @@ import { openHttpDoor } from '../../../../src/doors/http/server.js';
 import type { AccessRule } from '../../../../src/gen/index.js';
 import { services } from '../../../../src/rpc/definitions.js';
 import type { Outgoing } from '../../../../src/rpc/shapes.js';
-import { redact } from '../../../support/redact.js';
 import { Harness } from '../../../support/doors/grpc/harness.js';
+import { redact } from '../../../support/redact.js';
 
 const SECRET = 's'.repeat(43);
 const ANN = tokenText('ann', SECRET);

@@ -2,8 +2,8 @@
 import { get, type IncomingMessage } from 'node:http';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { PAGE_PAUSE_MS } from '../../../../src/types/limits.js';
-import { PATIENCE_MS } from '../../../support/patience.js';
 import { HttpHarness } from '../../../support/doors/http/asking.js';
+import { PATIENCE_MS } from '../../../support/patience.js';
 
 let member: HttpHarness;
 beforeAll(async () => {

@@ -3,10 +3,10 @@ import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { openHttpDoor } from '../../../../src/doors/http/server.js';
 import { rolloutFields } from '../../../../src/roll/rollout.js';
 import type { Views } from '../../../../src/types/views.js';
+import { Harness } from '../../../support/doors/grpc/harness.js';
 import { mentioning } from '../../../support/errors.js';
 import { PATIENCE_MS } from '../../../support/patience.js';
 import { redact } from '../../../support/redact.js';
-import { Harness } from '../../../support/doors/grpc/harness.js';
 
 let harness: Harness;
 let base: string;

@@ -1,7 +1,12 @@
 /** Goal: one past out of what several members remember, in words that name the likely cause first. */
 import { describe, expect, it } from 'vitest';
 import { eventRow } from '../../../../src/cli/rows.js';
-import type { CrowdEvent, Instance, LeaderEvent, MemberEvents } from '../../../../src/client/index.js';
+import type {
+  CrowdEvent,
+  Instance,
+  LeaderEvent,
+  MemberEvents,
+} from '../../../../src/client/index.js';
 import { asRevision } from '../../../../src/types/ids.js';
 import { describeEvent, mergePast, tellStayed } from '../../../../src/words/past.js';
 import { NOW } from '../why/departures.js';

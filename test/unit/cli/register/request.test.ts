@@ -1,7 +1,11 @@
 /** Goal: what the SDK lets a server say of itself, the command line does too. */
 import { Command } from 'commander';
 import { expect, test } from 'vitest';
-import { FIELD_OPTIONS, type RegisterFlags, wantedBy } from '../../../../src/cli/register/request.js';
+import {
+  FIELD_OPTIONS,
+  type RegisterFlags,
+  wantedBy,
+} from '../../../../src/cli/register/request.js';
 import type { StatedFields } from '../../../../src/types/instance.js';
 
 test('every field of an instance can be said on the command line, its base path too', () => {

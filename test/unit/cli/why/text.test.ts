@@ -1,6 +1,11 @@
 /** Goal: the question "why did it vanish?" gets a plain and true answer for every way to go. */
 import { describe, expect, it } from 'vitest';
-import { crowdOf, describeWhy, lostTokens, type WhyFacts } from '../../../../src/cli/commands/why.js';
+import {
+  crowdOf,
+  describeWhy,
+  lostTokens,
+  type WhyFacts,
+} from '../../../../src/cli/commands/why.js';
 import type { AuditView, CrowdEvent, DepartureView } from '../../../../src/client/index.js';
 import { asRevision } from '../../../../src/types/ids.js';
 import { adviseOn } from '../../../../src/words/reasons.js';

@@ -1,7 +1,11 @@
 /** Which instances are a caller's own: who else has them, what a change moves, and who stands in for whom. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { type Candidate, choose, type LayerTerms } from '../../../../src/client/balancers/layers.js';
+import {
+  type Candidate,
+  choose,
+  type LayerTerms,
+} from '../../../../src/client/balancers/layers.js';
 import { Loads } from '../../../../src/client/balancers/loads.js';
 import { subsetOf } from '../../../../src/client/balancers/subset.js';
 import { hash32 } from '../../../../src/types/hash.js';

@@ -5,7 +5,11 @@ import type {
   EjectionTerms,
   LimitTerms,
 } from '../../../../src/client/balancers/terms.js';
-import { Health, type HealthChange, type HealthTerms } from '../../../../src/client/health/health.js';
+import {
+  Health,
+  type HealthChange,
+  type HealthTerms,
+} from '../../../../src/client/health/health.js';
 import { asRevision } from '../../../../src/types/ids.js';
 import type { Instance } from '../../../../src/types/instance.js';
 import type { Random } from '../../../../src/types/ports.js';

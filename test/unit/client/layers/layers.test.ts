@@ -1,7 +1,11 @@
 /** Whom a picker is made of: groups, panic, zones, and odd weights. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { type Candidate, choose, type LayerTerms } from '../../../../src/client/balancers/layers.js';
+import {
+  type Candidate,
+  choose,
+  type LayerTerms,
+} from '../../../../src/client/balancers/layers.js';
 import { Loads } from '../../../../src/client/balancers/loads.js';
 import type { Instance } from '../../../../src/types/instance.js';
 import { instance } from '../../../support/instance.js';

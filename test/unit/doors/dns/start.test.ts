@@ -6,8 +6,8 @@ import { portsOf } from '../../../../src/doors/ports.js';
 import type { Delivery, Sink } from '../../../../src/server/service.js';
 import { systemTime } from '../../../../src/time/system.js';
 import { DNS_WAITING_MAX } from '../../../../src/types/limits.js';
-import { memberWith } from '../../../support/doors/member.js';
 import { question } from '../../../support/doors/dns/ask.js';
+import { memberWith } from '../../../support/doors/member.js';
 
 /** A member that no leader has spoken to, until it is told so. */
 function newcomer() {

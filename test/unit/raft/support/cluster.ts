@@ -7,7 +7,12 @@ import { RAFT_LIMITS_DEFAULT, type RaftLimits } from '../../../../src/raft/raft.
 import type { Configuration } from '../../../../src/types/log.js';
 import type { RaftMessage } from '../../../../src/types/message.js';
 import type { Random } from '../../../../src/types/ports.js';
-import { configurationOf, entriesOf, idOf, type PlainEntry } from '../../../support/raft/entries.js';
+import {
+  configurationOf,
+  entriesOf,
+  idOf,
+  type PlainEntry,
+} from '../../../support/raft/entries.js';
 import { emptyDisk, type MemberOptions, TestMember } from './member.js';
 
 export interface ClusterOptions {

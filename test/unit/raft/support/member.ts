@@ -3,11 +3,22 @@
  * keeps only what was synced and a state machine that is the list of applied entries.
  */
 import { describeRun } from '../../../../src/raft/describe.js';
-import { type InstallOrder, Raft, type RaftOptions, type Ready } from '../../../../src/raft/raft.js';
+import {
+  type InstallOrder,
+  Raft,
+  type RaftOptions,
+  type Ready,
+} from '../../../../src/raft/raft.js';
 import { asIndex, asTerm, type MemberId } from '../../../../src/types/ids.js';
 import type { Configuration, HardState, Run, SnapshotMeta } from '../../../../src/types/log.js';
 import type { RaftMessage } from '../../../../src/types/message.js';
-import { applyWrite, cutFrom, cutTo, entriesOf, type PlainEntry } from '../../../support/raft/entries.js';
+import {
+  applyWrite,
+  cutFrom,
+  cutTo,
+  entriesOf,
+  type PlainEntry,
+} from '../../../support/raft/entries.js';
 
 export interface Disk {
   readonly hardState: HardState;

@@ -1,7 +1,7 @@
 /** Shorthands of the tests that follow the thesis. */
 import type { RaftMessage } from '../../../../src/types/message.js';
-import { Cluster, TICKS } from './cluster.js';
 import { batchOf, entriesOf } from '../../../support/raft/entries.js';
+import { Cluster, TICKS } from './cluster.js';
 import { forge } from './forge.js';
 
 export const ELECTION = TICKS.electionTicksMin;

@@ -9,6 +9,7 @@ import { ReplyWriter } from '../../../../../src/doors/zookeeper/jute/replies.js'
 import { decodeConnect, decodeRequest } from '../../../../../src/doors/zookeeper/jute/requests.js';
 import { asRevision, asSessionId } from '../../../../../src/types/ids.js';
 import type { NodeStat } from '../../../../../src/types/node.js';
+import { CLIENTS, readSaid, type Said } from '../../../../support/doors/zookeeper/jute/said.js';
 import {
   connectBytes,
   type Field,
@@ -16,7 +17,6 @@ import {
   requestBytes,
   type ZooKeeperStat,
 } from '../../../../support/jute.js';
-import { CLIENTS, readSaid, type Said } from '../../../../support/doors/zookeeper/jute/said.js';
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
 /** Its fields are never read: it is always refused. */

@@ -7,10 +7,10 @@ import { statFrom } from '../../../../../src/rpc/convert.js';
 import type { KeeperView } from '../../../../../src/tree/view.js';
 import type { Cause, EventBatch, EventType } from '../../../../../src/types/event.js';
 import { asRevision, asSessionId } from '../../../../../src/types/ids.js';
-import { instanceNode } from '../../../../support/instance.js';
 import type { Truth } from '../../../../sim/checkers/history.js';
 import { MassLosses } from '../../../../sim/checkers/inside/mass-losses.js';
 import { Setting } from '../../../../sim/checkers/proof/setting.js';
+import { instanceNode } from '../../../../support/instance.js';
 
 const HOUR_MS = 3_600_000;
 const KEEPER = 9;

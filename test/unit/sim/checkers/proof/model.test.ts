@@ -2,10 +2,10 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { CommandBody } from '../../../../../src/types/command.js';
-import { create, set } from '../../../../support/tree/driver.js';
-import { anyScript } from '../../../tree/scripts.js';
 import { judge } from '../../../../sim/checkers/index.js';
 import { Sample } from '../../../../sim/checkers/proof/sample.js';
+import { create, set } from '../../../../support/tree/driver.js';
+import { anyScript } from '../../../tree/scripts.js';
 
 it('finds nothing wrong with the production tree, entry by entry', () => {
   fc.assert(

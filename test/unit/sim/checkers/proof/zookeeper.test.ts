@@ -3,12 +3,12 @@
  * in which that can be wrong is found by its rule.
  */
 import { expect, it } from 'vitest';
-import type { Ask } from '../../../../support/zookeeper/asks.js';
-import { create, remove, set } from '../../../../support/tree/driver.js';
+import { Sample } from '../../../../sim/checkers/proof/sample.js';
 import { judgeZooKeeper } from '../../../../sim/checkers/zookeeper/index.js';
 import type { Line, ZooKeeperLog } from '../../../../sim/checkers/zookeeper/log.js';
 import { knownOf } from '../../../../sim/checkers/zookeeper/rules.js';
-import { Sample } from '../../../../sim/checkers/proof/sample.js';
+import { create, remove, set } from '../../../../support/tree/driver.js';
+import type { Ask } from '../../../../support/zookeeper/asks.js';
 
 const CREATED = 1;
 const DELETED = 2;

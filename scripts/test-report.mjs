@@ -1,0 +1,179 @@
+/**
+ * The output of a test run, as a vitest reporter. It prints one line for each suite that passes,
+ * full details for each failure, one line for each reason to skip, and the totals. What a passing
+ * test logs to the console is dropped.
+ */
+import { stripVTControlCharacters } from 'node:util';
+import { FOLDERS, FRESH_SEEDS, TIMED_OUT } from '../test/tiers.mjs';
+
+const MESSAGE_CHARS_MAX = 500;
+const TIMINGS_SHOWN = 30;
+
+export class TestReport {
+  #print;
+  #showsTimings;
+  #vitest;
+  #startedMs = performance.now();
+  /** By suite name: `{ pending, passed, failed }`. `pending` counts files, the others tests. */
+  #suites = new Map();
+  /** By task id: console output, kept until the file has ended. */
+  #logs = new Map();
+  /** By reason: the number of skipped tests. */
+  #skips = new Map();
+  #timings = [];
+  #failures = [];
+  #flaky = [];
+  #passed = 0;
+
+  /** `print` writes one line. With `timings`, the slowest files are listed at the end. */
+  constructor(print, { timings = false } = {}) {
+    this.#print = print;
+    this.#showsTimings = timings;
+  }
+
+  /** Records a static check such as the linter. `failure` is its output if it failed. */
+  addCheck(name, failure, ms) {
+    if (failure === undefined) this.#passed++;
+    else {
+      this.#print(failure);
+      this.addFailure(name, 'see the output above');
+    }
+    this.#printResult(name, failure === undefined, `${Math.round(ms / 1000)} s`);
+  }
+
+  addFailure(where, message) {
+    this.#failures.push(`${where}: ${onOneLine(message)}`);
+  }
+
+  onInit(vitest) {
+    this.#vitest = vitest;
+  }
+
+  onTestRunStart(specifications) {
+    for (const { project, moduleId } of specifications) {
+      const name = suiteName(project.name, moduleId);
+      if (!this.#suites.has(name)) this.#suites.set(name, { pending: 0, passed: 0, failed: 0 });
+      this.#suites.get(name).pending++;
+    }
+  }
+
+  onUserConsoleLog({ taskId, content }) {
+    this.#logs.set(taskId, (this.#logs.get(taskId) ?? '') + content);
+  }
+
+  onTestModuleEnd(module) {
+    const name = suiteName(module.project.name, module.moduleId);
+    const suite = this.#suites.get(name);
+    const [passedBefore, failedBefore] = [this.#passed, this.#failures.length];
+    // A file that does not load, or whose hooks fail, has no failed test.
+    for (const scope of [module, ...module.children.allSuites()])
+      if (scope.errors().length > 0) this.#fail(module, scope, scope.errors());
+    for (const test of module.children.allTests()) {
+      this.#count(module, test);
+      this.#logs.delete(test.id);
+    }
+    this.#timings.push([module.diagnostic().duration, module.relativeModuleId]);
+    suite.passed += this.#passed - passedBefore;
+    suite.failed += this.#failures.length - failedBefore;
+    if (--suite.pending === 0) this.#printSuite(name, suite);
+  }
+
+  onTestRunEnd(modules, unhandledErrors, reason) {
+    // With --shard or --bail, not all files of a suite have run.
+    for (const [name, suite] of this.#suites)
+      if (suite.pending > 0 && suite.passed + suite.failed > 0) this.#printSuite(name, suite);
+    for (const error of unhandledErrors) {
+      this.#vitest.logger.printError(error);
+      this.addFailure('outside of any test', error.message);
+    }
+    if (modules.length === 0) this.addFailure('test run', 'no test file matches; check the path');
+    else if (reason !== 'passed' && this.#failures.length === 0)
+      this.addFailure('test run', `vitest ended as "${reason}"`);
+  }
+
+  /** Prints the summary. Returns whether the run passed. */
+  finish() {
+    const skipped = [...this.#skips.values()].reduce((sum, count) => sum + count, 0);
+    if (this.#passed + skipped + this.#failures.length === 0)
+      this.addFailure('test run', 'no test has run; check the name pattern');
+    const slowest = this.#showsTimings ? this.#timings.sort(([a], [b]) => b - a) : [];
+    for (const [ms, file] of slowest.slice(0, TIMINGS_SHOWN))
+      this.#print(`${(ms / 1000).toFixed(1).padStart(7)} s  ${file}`);
+    for (const [reason, count] of this.#skips) this.#print(`SKIPPED ${tests(count)}: ${reason}`);
+    for (const flaky of this.#flaky) this.#print(`FLAKY ${flaky}`);
+    for (const failure of this.#failures) this.#print(`FAILED ${failure}`);
+    this.#print(`Finished in ${this.#elapsed()}`);
+    this.#print(`${this.#passed} passed, ${this.#failures.length} failed, ${skipped} skipped`);
+    return this.#failures.length === 0;
+  }
+
+  #count(module, test) {
+    const { state, note, errors = [] } = test.result();
+    if (state === 'failed') this.#fail(module, test, errors);
+    else if (state === 'passed') this.#countPassed(module, test, errors);
+    // Without a note, the test was deselected by name, by --bail or by a failed hook.
+    else if (note !== undefined) this.#countSkipped(module, test, note);
+  }
+
+  /** `errors` are those of an earlier attempt. */
+  #countPassed(module, test, errors) {
+    // vitest retries by the last error alone, so a wrong answer followed by a cleanup that timed
+    // out is retried too. It must still fail the run.
+    if (errors.some(({ message }) => !TIMED_OUT.test(message))) {
+      this.#fail(module, test, errors);
+      return;
+    }
+    if (errors.length > 0)
+      this.#flaky.push(`${titleOf(module, test)}: ${onOneLine(errors[0].message)}`);
+    this.#passed++;
+  }
+
+  #countSkipped(module, test, reason) {
+    if (FOLDERS[module.project.name]?.realTime)
+      this.#skips.set(reason, (this.#skips.get(reason) ?? 0) + 1);
+    else this.addFailure(titleOf(module, test), `npm test may not skip a test (${reason})`);
+  }
+
+  #fail(module, task, errors) {
+    const title = titleOf(module, task);
+    this.#print(`\nFAIL ${title}`);
+    if (this.#logs.has(task.id)) this.#print(this.#logs.get(task.id));
+    for (const error of errors) this.#vitest.logger.printError(error, { project: module.project });
+    this.addFailure(title, errors[0]?.message ?? 'failed without an error');
+  }
+
+  #printSuite(name, { passed, failed }) {
+    this.#printResult(name, failed === 0, `${tests(passed + failed)}, at ${this.#elapsed()}`);
+  }
+
+  #printResult(name, isOk, details) {
+    this.#print(`${isOk ? 'ok    ' : 'not ok'}  ${name.padEnd(32)} ${details}`);
+  }
+
+  #elapsed() {
+    return `${Math.round((performance.now() - this.#startedMs) / 1000)} s`;
+  }
+}
+
+/** The tier's folder, or its subfolder in the tiers whose subfolders run separately in CI. */
+function suiteName(project, file) {
+  if (project === FRESH_SEEDS) return `test/unit with seed ${process.env.ROLLCALL_TEST_SEED}`;
+  const { processes, realTime } = FOLDERS[project];
+  const folder = `test/${project}`;
+  if (!processes || !realTime) return folder;
+  return `${folder}/${file.slice(file.lastIndexOf(`/${folder}/`) + 1).split('/')[2]}`;
+}
+
+function titleOf(module, task) {
+  const seed = module.project.name === FRESH_SEEDS ? ' (fresh seed)' : '';
+  return `${module.relativeModuleId}${task === module ? '' : ` > ${task.fullName}`}${seed}`;
+}
+
+const tests = (count) => `${count} ${count === 1 ? 'test' : 'tests'}`;
+
+/** The first line of a message often names only a command, and the cause follows below it. */
+function onOneLine(message) {
+  const lines = stripVTControlCharacters(String(message)).split('\n');
+  const text = lines.map((line) => line.trim()).filter((line) => line !== '');
+  return text.join(' | ').slice(0, MESSAGE_CHARS_MAX);
+}

@@ -1,0 +1,8 @@
+/** Coverage-guided fuzzing of every decoder of untrusted input. */
+import { test } from 'vitest';
+import { MINUTE_MS, runTool } from '../../support/tools.js';
+import { freshSeed } from '../../tiers.mjs';
+
+test('two minutes of fuzzing break no decoder', { timeout: 10 * MINUTE_MS }, async () => {
+  await runTool('test/tools/fuzz.mjs', '--minutes', 2, '--seed', freshSeed() || 1);
+});

@@ -1,0 +1,14 @@
+/** SDK clients for the tests of `npm test`. */
+import * as sdk from '../../src/client/index.js';
+import { PATIENCE_MS } from './patience.js';
+
+/**
+ * The SDK's `connect` with a default deadline that only a hang reaches. The SDK's own default of
+ * five seconds can expire on a machine that is short of CPU.
+ */
+export function connect(
+  endpoints: string | readonly string[],
+  options: sdk.ClientOptions = {},
+): sdk.Client {
+  return sdk.connect(endpoints, { timeoutMs: PATIENCE_MS, ...options });
+}

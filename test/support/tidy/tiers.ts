@@ -1,0 +1,34 @@
+/** The static rules of the test tiers. test/support/tier-setup.ts enforces the others at run time. */
+import { FOLDERS } from '../../tiers.mjs';
+import { codeOnly } from './source.js';
+
+const REAL_TIME: readonly (readonly [pattern: RegExp, instead: string])[] = [
+  [/(?<![.\w])(sleep|setTimeout|setInterval)\(/, 'wait for an event, or advance a virtual clock'],
+  [/\bperformance\.now\b|\bhrtime\b|\bDate\.now\(\) - [a-z]/, 'measure time in a benchmark'],
+  [/\bMath\.random\b/, 'use a seeded generator'],
+  [/^ *}, [\d_]{4,}\);|[{,] timeout: [\d_]+ }/, 'use the default deadline, which is generous'],
+];
+
+/** Returns the violations of one file below test/. */
+export function tierProblems(path: string, source: string): string[] {
+  const folder = path.split('/')[1] as keyof typeof FOLDERS;
+  if (!Object.hasOwn(FOLDERS, folder)) {
+    const known = Object.keys(FOLDERS).join(', ');
+    return path.endsWith('.test.ts') ? [`${path}: is in no tier; move it to one of ${known}`] : [];
+  }
+  if (FOLDERS[folder].realTime) return [];
+  const problems = codeOnly(source)
+    .split('\n')
+    .flatMap((line, i) =>
+      REAL_TIME.flatMap(([pattern, instead]) => {
+        const found = pattern.exec(line)?.[0].trim();
+        return found === undefined ? [] : [`${path}:${i + 1}: "${found}": ${instead}`];
+      }),
+    );
+  const usesDefaultDeadline = /\bconnect\b[^;]*} from '[./]+\/src\/client\/index\.js'/.test(source);
+  if (FOLDERS[folder].sockets && usesDefaultDeadline)
+    problems.push(
+      `${path}: import connect from test/support/client.ts, whose deadline is generous`,
+    );
+  return problems;
+}

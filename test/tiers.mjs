@@ -1,0 +1,67 @@
+/**
+ * Test tiers. The top-level folder of a test file decides its tier and the rules that it must
+ * follow; there is no list of slow tests. CONTRIBUTING.md explains where a new test belongs.
+ */
+import { execFileSync } from 'node:child_process';
+
+/**
+ * The folders below test/ that may hold test files, and what their tests may use. Tests without
+ * `realTime` wait only for events, have fixed seeds, and are never retried or skipped.
+ */
+export const FOLDERS = {
+  unit: { sockets: false, processes: false, realTime: false },
+  protocol: { sockets: true, processes: false, realTime: false },
+  smoke: { sockets: true, processes: true, realTime: false },
+  integration: { sockets: true, processes: false, realTime: true },
+  e2e: { sockets: true, processes: true, realTime: true },
+  compat: { sockets: true, processes: true, realTime: true },
+  robustness: { sockets: true, processes: true, realTime: true },
+};
+
+/** The vitest project that runs the property tests of test/unit again with a fresh seed. */
+export const FRESH_SEEDS = 'fresh-seeds';
+
+/** What each npm script runs. `projects` are vitest projects: the folders, and FRESH_SEEDS. */
+export const TIERS = {
+  default: {
+    title: 'lint, types, and the unit, protocol and smoke tests',
+    projects: ['unit', 'protocol', 'smoke'],
+    hasChecks: true,
+    minutes: 2,
+  },
+  integration: { title: 'integration tests', projects: ['integration', FRESH_SEEDS], minutes: 5 },
+  e2e: { title: 'end-to-end tests', projects: ['e2e'], minutes: 20 },
+  compat: { title: 'compatibility tests', projects: ['compat'], minutes: 25 },
+  robustness: { title: 'robustness tests', projects: ['robustness'], minutes: 90 },
+  all: {
+    title: 'all tests',
+    projects: [...Object.keys(FOLDERS), FRESH_SEEDS],
+    hasChecks: true,
+    minutes: 140,
+  },
+};
+
+/** The seed of property tests and simulations in `npm test`. */
+export const FIXED_SEED = 20_260_101;
+
+/**
+ * Matches the errors of a test that ran out of time: vitest's limits, the SDK's deadline and
+ * gRPC's. Only these are retried. A failed `expect.poll` is not, since it may be a lost write.
+ */
+export const TIMED_OUT = /^((Test|Hook) timed out in |TIMEOUT: |4 DEADLINE_EXCEEDED: )/;
+
+/** A 32-bit seed derived from the commit, so that a run with fresh seeds can be repeated. */
+export function commitSeed() {
+  try {
+    const options = { cwd: import.meta.dirname, encoding: 'utf8', stdio: 'pipe' };
+    return Number.parseInt(execFileSync('git', ['rev-parse', 'HEAD'], options).slice(0, 8), 16);
+  } catch {
+    // Not a git checkout.
+    return FIXED_SEED + 1_000;
+  }
+}
+
+/** The seed of tests that explore new inputs: that of `--seed`, or else that of the commit. */
+export function freshSeed() {
+  return Number(process.env.ROLLCALL_TEST_SEED ?? commitSeed());
+}
