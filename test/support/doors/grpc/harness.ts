@@ -9,20 +9,38 @@ import { codec, ERROR_TRAILER, services } from '../../../../src/rpc/definitions.
 import type { Method, Outgoing } from '../../../../src/rpc/shapes.js';
 import type { DoorOpener } from '../../../../src/server/door.js';
 import { type RunningMember, startMember } from '../../../../src/server/main.js';
+import { systemTime } from '../../../../src/time/system.js';
 import type { Time } from '../../../../src/types/ports.js';
 import { FastForwardClock } from '../../fast-forward-clock.js';
 import { PATIENCE_MS } from '../../patience.js';
 
+const STEP_MS = 50;
+
 export const SILENT = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
+
+/** Its wall time follows the system clock until `start`, so the election leaves no clock skew. */
+class MemberClock extends FastForwardClock {
+  #wallOffsetMs: number | undefined;
+
+  override wallMs(): number {
+    if (this.#wallOffsetMs === undefined) return systemTime.wallMs();
+    return super.wallMs() + this.#wallOffsetMs;
+  }
+
+  /** From now on, `advance` moves wall time too. */
+  start(): void {
+    this.#wallOffsetMs = systemTime.wallMs() - super.wallMs();
+  }
+}
 
 export class Harness {
   readonly member: RunningMember;
   readonly address: string;
   readonly client: Client;
   readonly #directory: string;
-  readonly #time: Time | undefined;
+  readonly #time: Time;
 
-  private constructor(member: RunningMember, directory: string, time: Time | undefined) {
+  private constructor(member: RunningMember, directory: string, time: Time) {
     this.member = member;
     this.address = member.doors[0]!.address;
     this.client = new Client(this.address, credentials.createInsecure());
@@ -37,10 +55,11 @@ export class Harness {
       readonly further?: readonly DoorOpener[];
       /** Where it tells others that clients reach it. */
       readonly clientAddress?: string;
-      /** Defaults to the system clock. */
+      /** Defaults to a fast-forward clock. Pass `systemTime` for the system clock. */
       readonly time?: Time | undefined;
     } = {},
   ): Promise<Harness> {
+    const time = options.time ?? new MemberClock();
     const directory = await mkdtemp(join(tmpdir(), 'rollcall-grpc-'));
     const member = await startMember({
       name: 'a',
@@ -50,19 +69,35 @@ export class Harness {
       clientAddress: options.clientAddress ?? '127.0.0.1:2',
       httpAddress: '127.0.0.1:3',
       logger: SILENT,
-      time: options.time,
+      time,
       doors: [
         { listen: '127.0.0.1:0', open: (context) => openGrpcDoor(context, options.keepalive) },
         ...(options.further ?? []).map((open) => ({ listen: '127.0.0.1:0', open })),
       ],
       ...(options.maxConnections === undefined ? {} : { maxConnections: options.maxConnections }),
     });
-    const harness = new Harness(member, directory, options.time);
-    await skippingWaits(
-      options.time,
-      eventually(() => member.service.status().hasQuorum),
-    );
+    const harness = new Harness(member, directory, time);
+    const hasQuorum = () => member.service.status().hasQuorum;
+    await (time instanceof FastForwardClock
+      ? harness.advanceUntil(hasQuorum)
+      : eventually(hasQuorum));
+    if (time instanceof MemberClock) time.start();
     return harness;
+  }
+
+  /** The member's clock. The default one agrees with `Date.now()` until a test advances it. */
+  get time(): FastForwardClock {
+    if (this.#time instanceof FastForwardClock) return this.#time;
+    throw new Error('the member was started with a clock that cannot be advanced');
+  }
+
+  /** Advances the clock in steps until the condition holds. */
+  async advanceUntil(isTrue: () => boolean | Promise<boolean>): Promise<void> {
+    const deadline = performance.now() + PATIENCE_MS;
+    while (!(await isTrue())) {
+      if (performance.now() > deadline) throw new Error(`never: ${isTrue}`);
+      await this.time.advance(STEP_MS);
+    }
   }
 
   /** Of the data directory. */
@@ -76,7 +111,8 @@ export class Harness {
 
   async stop(): Promise<void> {
     this.client.close();
-    await skippingWaits(this.#time, this.member.close());
+    const closed = this.member.close();
+    await (this.#time instanceof FastForwardClock ? this.#time.advanceUntil(closed) : closed);
     await rm(this.#directory, { recursive: true });
   }
 
@@ -115,11 +151,6 @@ export class Harness {
     );
     return new Talk(call as never);
   }
-}
-
-/** With a clock that can skip ahead, the election at the start and the shutdown take no time. */
-function skippingWaits(time: Time | undefined, work: Promise<void>): Promise<void> {
-  return time instanceof FastForwardClock ? time.advanceUntil(work) : work;
 }
 
 type Headers = Readonly<Record<string, string>>;
