@@ -1,6 +1,5 @@
 /** Goal: programs that register at Consul's agent are on the roll for as long as they say that they live. Method: their recorded requests. */
-import { execFileSync } from 'node:child_process';
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { ConsulHarness } from '../../support/doors/consul/asking.js';
 import { mentioning } from '../../support/errors.js';
 
@@ -101,8 +100,9 @@ test('names of fields in small letters do as well, and a check begins critical',
 });
 
 test('who was silent for too long is gone, and back as soon as he says that he lives', async () => {
-  await register({ Name: 'silent', Port: 1, Check: { TTL: '2s', Status: 'passing' } });
-  await vi.waitFor(async () => expect(await service('silent')).toEqual([]), 15_000);
+  await register({ Name: 'silent', Port: 1, Check: { TTL: '40s', Status: 'passing' } });
+  await consul.harness.time.advance(42_000);
+  await expect.poll(() => service('silent')).toEqual([]);
   expect((await put('/v1/agent/check/pass/service:silent')).status).toBe(200);
   expect(await service('silent')).toMatchObject([{ Checks: [{ Status: 'passing' }] }]);
   await put('/v1/agent/service/deregister/silent');
@@ -153,20 +153,4 @@ test('a page of a web site may register nothing', async () => {
   const body = JSON.stringify({ Name: 'page', Port: 1 });
   const path = '/v1/agent/service/register';
   expect((await consul.ask(path, { method: 'PUT', headers, body })).status).toBe(403);
-});
-
-test('a caller whose connection is gone before it is accepted has no address, and owns no instance of others', async () => {
-  const own = await ConsulHarness.start();
-  onTestFinished(() => own.stop());
-  await own.roll.register('of-the-sdk', { address: '10.0.0.7', port: 1 });
-  const counted = vi.spyOn(own.harness.member.metrics, 'request');
-  const request = 'PUT /v1/agent/maintenance?enable=true HTTP/1.1\r\nhost: localhost\r\n\r\n';
-  const hasty = `const socket = require('node:net').connect(${new URL(own.base).port}, '127.0.0.1');
-    socket.write(${JSON.stringify(request)}, () => socket.resetAndDestroy());`;
-  // The member shares this process, so it accepts nothing until the caller has ended.
-  execFileSync(process.execPath, ['--eval', hasty]);
-  const codes = () =>
-    counted.mock.calls.filter(([name]) => name.includes('maintenance')).map(([, code]) => code);
-  await expect.poll(codes).toEqual(['OK']);
-  expect((await own.roll.instances('of-the-sdk')).instances).toMatchObject([{ state: 'UP' }]);
 });

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { get } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
+import { connect } from '../../support/client.js';
 import { ConsulHarness, type Said } from '../../support/doors/consul/asking.js';
 import { mentioning } from '../../support/errors.js';
 

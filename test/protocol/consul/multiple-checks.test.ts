@@ -1,9 +1,7 @@
 /** An instance with several checks is passing only while all of them pass. */
-import { once } from 'node:events';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { ConsulHarness } from '../../support/doors/consul/asking.js';
+import { checkStatus, runChecksUntil, serve } from '../../support/doors/consul/checks.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
 
 const time = new FastForwardClock();
@@ -21,27 +19,17 @@ async function put(path: string, body?: object): Promise<void> {
 const register = (Name: string, Checks: readonly object[]) =>
   put('service/register', { Name, Port: 1, Checks });
 
-async function statusOf(name: string): Promise<string | undefined> {
-  const { body } = await consul.ask(`/v1/health/service/${name}`);
-  return body[0]?.Checks[0].Status;
-}
-
-/** Runs check intervals until the instance has that status. */
-function expectAfterChecks(name: string, status: string): Promise<void> {
-  const check = () => time.advance(1_000).then(() => statusOf(name));
-  return expect.poll(check, { interval: 1 }).toBe(status);
-}
+const statusOf = (name: string) => checkStatus(consul, name);
+const expectAfterChecks = (name: string, status: string) =>
+  runChecksUntil(consul, () => statusOf(name), status);
 
 test.each([1, 2])(
   'an instance is critical while HTTP check %i of two fails, and then recovers',
   async (failing) => {
     let failingPath = '';
-    const server = createServer(({ url }, response) => {
+    const { port } = await serve(({ url }, response) => {
       response.writeHead(url === failingPath ? 500 : 200).end();
     });
-    await once(server.listen(0, '127.0.0.1'), 'listening');
-    onTestFinished(() => void server.close());
-    const { port } = server.address() as AddressInfo;
     const name = `http-${failing}`;
     await register(
       name,
@@ -98,8 +86,8 @@ test.each(EITHER_ORDER)(
 );
 
 test('an expired instance with two TTL checks is critical until both pass again', async () => {
-  await register('expired', ttlChecks(undefined, '2s'));
-  await time.advance(3_000);
+  await register('expired', ttlChecks(undefined, '40s'));
+  await time.advance(42_000);
   expect(await statusOf('expired')).toBeUndefined();
   await put('check/pass/service:expired:1');
   expect(await statusOf('expired')).toBe('critical');

@@ -45,7 +45,10 @@ test('a blocking query returns the unchanged result when its wait has elapsed', 
     timers.mockClear();
     const response = consul.ask(path);
     // The query blocks once the member has set its timer.
-    await expect.poll(() => timers.mock.calls.length, { interval: 5 }).toBeGreaterThan(0);
+    const isWait = (ms: number) => Math.abs(ms / 1_000 - waitSeconds) <= waitSeconds / 16;
+    await expect
+      .poll(() => timers.mock.calls.some(([ms]) => isWait(ms)), { interval: 5 })
+      .toBe(true);
     return { response };
   };
   const longer = await block(40);

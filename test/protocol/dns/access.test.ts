@@ -1,8 +1,8 @@
 /** Goal: whoever may not read a service learns nothing of it by its name, and a network that was given the role goes on. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
 import { openDnsDoor } from '../../../src/doors/dns/server.js';
-import { askAt } from '../../support/doors/dns/ask.js';
+import { connect } from '../../support/client.js';
+import { askAt, untilServing } from '../../support/doors/dns/ask.js';
 import { Harness } from '../../support/doors/grpc/harness.js';
 
 let harness: Harness;
@@ -17,6 +17,7 @@ beforeAll(async () => {
   await roll.register('web', { port: 80, address: '10.0.0.1' }, { static: true });
   await roll.register('db', { port: 80, address: '10.0.0.2' }, { static: true });
   ask = askAt(harness.member.doors[1]!.address);
+  await untilServing(harness.member.doors[1]!.address);
 });
 afterAll(async () => {
   await roll.close();

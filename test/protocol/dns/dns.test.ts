@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { connect as dial } from 'node:net';
 import { type Answer, type Packet, type RecordType, streamDecode, streamEncode } from 'dns-packet';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
 import { openDnsDoor } from '../../../src/doors/dns/server.js';
-import { askAt, question } from '../../support/doors/dns/ask.js';
+import { connect } from '../../support/client.js';
+import { askAt, question, untilServing } from '../../support/doors/dns/ask.js';
 import { Harness } from '../../support/doors/grpc/harness.js';
 
 let harness: Harness;
@@ -21,6 +21,7 @@ beforeAll(async () => {
   const { address } = harness.member.doors[1]!;
   port = Number(address.split(':')[1]);
   ask = askAt(address);
+  await untilServing(address, 'example.internal');
 });
 afterAll(async () => {
   await roll.close();
@@ -70,7 +71,8 @@ test('what is too long for a packet says so, and comes whole over a connection t
   );
   const bytes = Buffer.concat(asked);
   socket.write(bytes.subarray(0, 50));
-  await new Promise((resolve) => setTimeout(resolve, 20));
+  // The first response shows that the member has read the chunk, which ends in the second query.
+  await once(socket, 'readable');
   socket.end(bytes.subarray(50));
   let rest = Buffer.concat((await socket.toArray()) as Buffer[]);
   const counts: number[] = [];

@@ -5,12 +5,13 @@ import { decode, encode, type OptAnswer } from 'dns-packet';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { openDnsDoor } from '../../../src/doors/dns/server.js';
 import { services } from '../../../src/rpc/definitions.js';
-import { question } from '../../support/doors/dns/ask.js';
+import { question, untilServing } from '../../support/doors/dns/ask.js';
 import { Harness } from '../../support/doors/grpc/harness.js';
 
 let harness: Harness;
 beforeAll(async () => {
   harness = await Harness.start({ further: [openDnsDoor] });
+  await untilServing(harness.member.doors[1]!.address);
 });
 afterAll(() => harness.stop());
 

@@ -1,8 +1,8 @@
 /** Goal: clients of Eureka register, renew and follow the roll as they are. Method: their recorded requests to a real member. */
 import { SaxesParser } from 'saxes';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
 import { openEurekaDoor } from '../../../src/doors/eureka/server.js';
+import { connect } from '../../support/client.js';
 import { Harness } from '../../support/doors/grpc/harness.js';
 
 let harness: Harness;

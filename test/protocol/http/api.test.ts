@@ -38,7 +38,7 @@ async function ask(path: string, options: RequestInit = {}): Promise<Answer> {
 }
 
 function put(place: string, body: object | string, headers: Record<string, string> = {}) {
-  const [service, id, query = ''] = place.split(/[/?]/);
+  const [service, id, query = 'ttl=600s'] = place.split(/[/?]/);
   const sent = typeof body === 'string' ? body : JSON.stringify(body);
   const path = `/api/v1/services/${service}/instances/${id}?${query}`;
   return ask(path, { method: 'PUT', body: sent, headers });
@@ -91,7 +91,7 @@ test('a server that drains hears how long the slowest poller takes, and none wai
   await put('polled/a', { port: 1 });
   expect(await drained('streamed')).toBe(250);
   await ask('/api/v1/services/polled');
-  await new Promise((resolve) => setTimeout(resolve, 400));
+  await harness.time.advance(400);
   await ask('/api/v1/services/polled');
   const waitMs = await drained('polled');
   expect(waitMs).toBeGreaterThanOrEqual(400);
@@ -102,7 +102,7 @@ test('a server that drains hears how long the slowest poller takes, and none wai
 test('who follows a service does not hide how seldom others poll it', async () => {
   await put('mixed/a', { port: 1 });
   await ask('/api/v1/services/mixed');
-  await new Promise((resolve) => setTimeout(resolve, 400));
+  await harness.time.advance(400);
   await ask('/api/v1/services/mixed?after=0&wait=1ms');
   await ask('/api/v1/services/mixed');
   const { body } = await put('mixed/a', { port: 1, state: 'DRAINING' });

@@ -101,7 +101,7 @@ test('both are spoken at one port, and say the same', async () => {
 test('whoever follows two services and waits for a third has one connection for all, and asks on', async () => {
   const session = open();
   const [first, second] = [follow(session, '/services/h2-a'), follow(session, '/services/h2-b')];
-  const waiting = answerOf(ask(session, '/api/v1/services/h2-c?after=1&wait=20s'));
+  const waiting = answerOf(ask(session, '/api/v1/services/h2-c?after=1&wait=60s'));
   for (const name of ['a', 'b', 'c'])
     await put(session, `/services/h2-${name}/instances/${name}`, '{"port": 1}');
   await until(() => /event: changes\n.*"JOIN".*"id":"a"/.test(first.text), 'a is there');

@@ -1,7 +1,7 @@
 /** Goal: whoever operates the cluster does so over HTTP as well: drains, ends sessions, and sees who is there. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
+import { connect } from '../../support/client.js';
 import { HttpHarness } from '../../support/doors/http/asking.js';
 
 let http: HttpHarness;
@@ -66,9 +66,13 @@ test('who is drained is listed, and what was done stands in the audit', async ()
 });
 
 test('a script gets one instance that is UP, by weight', async () => {
-  await http.put('/services/pool/instances/a', { port: 1, address: 'h', weight: 300 });
-  await http.put('/services/pool/instances/b', { port: 2, address: 'h', weight: 100 });
-  await http.put('/services/pool/instances/c', { port: 3, address: 'h', state: 'STARTING' });
+  await http.put('/services/pool/instances/a?ttl=600s', { port: 1, address: 'h', weight: 300 });
+  await http.put('/services/pool/instances/b?ttl=600s', { port: 2, address: 'h', weight: 100 });
+  await http.put('/services/pool/instances/c?ttl=600s', {
+    port: 3,
+    address: 'h',
+    state: 'STARTING',
+  });
   const picked = await Promise.all(
     Array.from({ length: 200 }, () => http.ask('/services/pool/pick')),
   );
@@ -117,7 +121,7 @@ test('a lock is shown with its holder and those who wait', async () => {
   const client = connect([http.harness.address], { label: 'job 7' });
   const held = await client.lock('/locks/backup').acquire();
   const waiting = client.lock('/locks/backup').acquire();
-  while ((await locks())[0].waiting === 0) await new Promise((resolve) => setTimeout(resolve, 20));
+  await expect.poll(async () => (await locks())[0].waiting).toBeGreaterThan(0);
   const [lock] = await locks();
   expect(lock).toMatchObject({ name: 'backup', fencingToken: held.fencingToken });
   expect(lock.holder).toContain('job 7');

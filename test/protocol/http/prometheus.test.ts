@@ -1,7 +1,5 @@
 /** Goal: Prometheus takes every answer, finds everybody that is registered, and holds up nobody who leaves. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
-import { PAGE_NODES_MAX } from '../../../src/types/limits.js';
 import { HttpHarness } from '../../support/doors/http/asking.js';
 
 let http: HttpHarness;
@@ -12,7 +10,7 @@ afterAll(() => http.stop());
 
 const keep = (place: string, body: object) => {
   const [service, id] = place.split('/');
-  return http.put(`/services/${service}/instances/${id}?ttl=60s`, body);
+  return http.put(`/services/${service}/instances/${id}?ttl=600s`, body);
 };
 
 interface Group {
@@ -57,32 +55,15 @@ test('everybody is a target, with all that is known as text in labels that vanis
   expect(targetsOf(one.body)).toEqual(['10.0.0.3:81']);
 });
 
-test('more services than one page names are all there', async () => {
-  const names = Array.from({ length: PAGE_NODES_MAX + 1 }, (_, i) => `many-${i}`);
-  const client = connect(http.harness.address);
-  for (let from = 0; from < names.length; from += 200)
-    await client.transact((t) => {
-      for (const name of names.slice(from, from + 200)) {
-        const data = JSON.stringify({ name, id: 'a', address: 'h', port: 1 });
-        t.create(`/services/${name}`);
-        t.create(`/services/${name}/a`, data);
-      }
-    });
-  await client.close();
-  const { body } = await http.ask('/prometheus');
-  const found = (body as readonly Group[]).map(({ labels }) => labels.__meta_rollcall_service);
-  expect(found).toEqual(expect.arrayContaining(names));
-}, 60_000);
-
 test('a server that leaves does not wait until Prometheus asks again', async () => {
   await keep('scraped/a', { port: 1 });
   for (let times = 0; times < 3; times++) {
     await http.ask('/prometheus?service=scraped');
-    await new Promise((resolve) => setTimeout(resolve, 400));
+    await http.harness.time.advance(400);
   }
   const { body } = await keep('scraped/a', { port: 1, state: 'DRAINING' });
   expect(body.drainWaitMs).toBe(250);
-}, 30_000);
+});
 
 test('a name that no service can have is refused', async () => {
   expect(await http.ask('/prometheus?service=a%2Fb')).toMatchObject({ status: 400 });

@@ -5,7 +5,7 @@ import { tokenText } from '../../../src/codec/token.js';
 import type { AccessRule } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
 import type { Outgoing } from '../../../src/rpc/shapes.js';
-import { HttpHarness } from '../../support/doors/http/asking.js';
+import { HttpHarness, KEEP_ALIVE_MS } from '../../support/doors/http/asking.js';
 
 const SECRET = 's'.repeat(43);
 const hash = createHash('sha256').update(SECRET).digest('hex');
@@ -82,6 +82,7 @@ test('a stream ends when the rules change, and its reader goes on where he was',
   onTestFinished(() => events.close());
   await events.next('snapshot');
   await set({ kind: 'role', name: 'spare', grants: ['read spare'] }, shown('admin'));
+  await http.harness.time.advance(KEEP_ALIVE_MS);
   expect((await events.next('problem'))!.data).toMatchObject({ retryable: true });
   const again = await http.follow('/services/web', {
     ...shown('reader'),

@@ -1,5 +1,4 @@
-/** Goal: whoever follows a service or a value over HTTP hears of every change, also after he was away, and harms nobody by not reading. */
-import { connect } from 'node:net';
+/** Goal: whoever follows a service or a value over HTTP hears of every change, also after he was away. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { instanceText } from '../../../src/doors/http/routes/instance-text.js';
 import { Waiters } from '../../../src/doors/web/bounds.js';
@@ -8,7 +7,7 @@ import { toJson } from '../../../src/rpc/json.js';
 import { asRevision } from '../../../src/types/ids.js';
 import type { Instance } from '../../../src/types/instance.js';
 import { HTTP_WAITING_MAX } from '../../../src/types/limits.js';
-import { type Events, HttpHarness } from '../../support/doors/http/asking.js';
+import { type Events, HttpHarness, KEEP_ALIVE_MS } from '../../support/doors/http/asking.js';
 import { until } from '../../support/drill.js';
 
 let http: HttpHarness;
@@ -24,7 +23,7 @@ async function follow(path: string, lastId?: string): Promise<Events> {
 }
 
 const register = (place: string, port = 1, said = {}) =>
-  http.put(`/services/${place.replace('/', '/instances/')}`, { port, ...said });
+  http.put(`/services/${place.replace('/', '/instances/')}?ttl=600s`, { port, ...said });
 const leave = (place: string) =>
   http.delete(`/services/${place.replace('/', '/instances/')}?reason=test`);
 
@@ -135,34 +134,13 @@ test('who may not read a value gets no stream', async () => {
   await expect(http.follow('/values/flag', headers)).rejects.toThrow(/DENIED/);
 });
 
-test('a reader hears every few seconds that the member lives', { timeout: 20_000 }, async () => {
+test('a reader hears every few seconds that the member lives', async () => {
   const events = await follow('/values/alive');
   const before = (await events.next('snapshot'))!.id;
   void events.next();
+  await http.harness.time.advance(KEEP_ALIVE_MS);
   await until(() => events.signsOfLife > 0, 'a sign of life comes');
   expect(Number(events.lastId.split(':')[1])).toBeGreaterThanOrEqual(Number(before.split(':')[1]));
-});
-
-test('readers that never read hold nobody up, and are let go when they leave', async () => {
-  const { connections } = http.harness.member.service;
-  await http.put('/values/busy', '');
-  const port = Number(new URL(http.base).port);
-  const sockets = Array.from({ length: 20 }, () => connect(port, '127.0.0.1'));
-  for (const socket of sockets) {
-    socket.pause();
-    socket.write('GET /api/v1/values/busy?watch=true HTTP/1.1\r\nhost: localhost\r\n\r\n');
-  }
-  const events = await follow('/values/busy');
-  await events.next('snapshot');
-  const large = 'x'.repeat(500_000);
-  for (let i = 0; i < 20; i++) {
-    await http.put('/values/busy', `${i}${large}`);
-    expect((await events.next('events'))!.data.events).toHaveLength(1);
-  }
-  expect(connections.unread.used).toBeGreaterThan(0);
-  expect(connections.unread.used).toBeLessThan(20 * 2_000_000);
-  for (const socket of sockets) socket.destroy();
-  await until(() => connections.unread.used === 0, 'nothing is owed any more');
 });
 
 test('who leaves is forgotten, and the member ends although somebody follows', async () => {

@@ -5,14 +5,12 @@ import { tokenText } from '../../../src/codec/token.js';
 import type { AccessRule } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
 import type { Outgoing } from '../../../src/rpc/shapes.js';
-import { type Events, HttpHarness } from '../../support/doors/http/asking.js';
+import { type Events, HttpHarness, KEEP_ALIVE_MS } from '../../support/doors/http/asking.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
 
 const SECRET = 's'.repeat(43);
 const SHORT_MS = 30_000;
 const LONG_MS = 3_600_000;
-/** A stream checks its token with each keep-alive comment, every five seconds. */
-const CHECK_MS = 6_000;
 
 const bearer = (name: string) => ({ authorization: `Bearer ${tokenText(name, SECRET)}` });
 
@@ -57,7 +55,7 @@ test.each([
     const long = await http.follow(path, bearer('long'));
     for (const stream of [short, long]) await stream.next('snapshot');
 
-    await time.advance(CHECK_MS);
+    await time.advance(KEEP_ALIVE_MS);
     await write(2);
     const change = await nextChange(long);
     expect(change).toMatchObject({ event: expect.not.stringMatching('problem') });

@@ -50,7 +50,7 @@ test('a page is told what somebody else has asked for before it', async () => {
   const told: unknown[] = [];
   makings.follow(wanted, { show: ({ tag }) => told.push(tag), fail: (error) => told.push(error) });
   const first = await makings.look(wanted);
-  await member.put('/services/web/instances/asked-for?ttl=15s', { port: 80, address: '10.0.0.1' });
+  await member.put('/services/web/instances/asked-for?ttl=600s', { port: 80, address: '10.0.0.1' });
   nowMs = 3_600_000;
   const second = await makings.look(wanted);
   expect(second.tag).not.toBe(first.tag);

@@ -9,9 +9,11 @@ import { openHttpDoor, withoutPrefix } from '../../../../src/doors/http/server.j
 import type { Exchange } from '../../../../src/doors/http/visitors.js';
 import type { NowView } from '../../../../src/types/views.js';
 import { Harness } from '../../../support/doors/grpc/harness.js';
-import { until } from '../../../support/drill.js';
+import { refreshUntil, useFixedRefreshInterval } from '../../../support/doors/http/views.js';
 import { mentioning } from '../../../support/errors.js';
 import { redact } from '../../../support/redact.js';
+
+useFixedRefreshInterval();
 
 let harness: Harness;
 let base: string;
@@ -63,14 +65,14 @@ test('the page comes with the strictest policy, its parts are kept for ever, and
 
 test('the first view says which service is short', async () => {
   const register = (id: string) =>
-    fetch(`${base}/api/v1/services/web/instances/${id}?ttl=15s`, {
+    fetch(`${base}/api/v1/services/web/instances/${id}?ttl=600s`, {
       method: 'PUT',
       body: '{"port":80}',
     });
   expect((await register('a')).status).toBe(200);
   const look = async () => (await (await fetch(`${base}/ui/views/now`)).json()) as NowView;
   // Others may have looked a moment ago, and a view is made twice a second.
-  await until(async () => (await look()).services === 1, 'the view shows it');
+  await refreshUntil(harness, async () => expect((await look()).services).toBe(1));
   const view = await look();
   expect(view).toMatchObject({ counts: { up: 1 }, problems: [] });
   expect(view.frame).toMatchObject({ namespace: 'default', leaderlessSince: 0 });
@@ -82,16 +84,17 @@ test('whoever has curl alone reads the same as on the page, and what to type nex
       expect(status).toBe(200),
     );
   const read = (path: string) => fetch(`${base}/now${path}`).then((answer) => answer.text());
-  await say('PUT', 'services/shop/instances/a?ttl=15s', '{"port":81,"tags":{"version":"7"}}');
-  await say('PUT', 'services/shop/instances/b?ttl=15s', '{"port":82,"zone":"z"}');
+  await say('PUT', 'services/shop/instances/a?ttl=600s', '{"port":81,"tags":{"version":"7"}}');
+  await say('PUT', 'services/shop/instances/b?ttl=600s', '{"port":82,"zone":"z"}');
   await say('PUT', 'services/shop/settings', '{"fields":{"expected":"3"}}');
   const drained = '{"action":"drain","reason":"new disk","who":"ann"}';
   await say('PUT', 'services/shop/instances/b/override', drained);
-  await until(async () => {
+  await refreshUntil(harness, async () => {
     const { problems } = (await (await fetch(`${base}/ui/views/now`)).json()) as NowView;
     const short = problems.find(({ text }) => ['shop', '1', '3'].every((v) => text.includes(v)));
-    return short !== undefined && (await read('')).includes(short.text);
-  }, 'it tells who is short');
+    expect(short).toBeDefined();
+    expect(await read('')).toContain(short!.text);
+  });
   const shop = await read('/services/shop');
   expect(shop).toMatch(/^UP +a +127\.0\.0\.1:81 +version 7$/m);
   expect(shop).toMatch(/^DRAINING +b +127\.0\.0\.1:82 +zone z +drain\b.*\bann\b.*new disk/m);
@@ -118,7 +121,7 @@ test('a request to type stays one command, whatever a value or a service is call
       expect(status).toBe(200),
     );
   await put(`values/${place}`, 'x');
-  await put(`services/${place}/instances/a?ttl=15s`, '{"port":81}');
+  await put(`services/${place}/instances/a?ttl=600s`, '{"port":81}');
   const read = (path: string) => fetch(`${base}/now/${path}`).then((answer) => answer.text());
   expect(await read(`values/${place}`)).toContain(
     `rollcall tree export '/it'\\''s;$(id)' | rollcall --context OTHER tree import -`,

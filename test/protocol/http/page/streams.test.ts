@@ -3,7 +3,10 @@ import { get, type IncomingMessage } from 'node:http';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { PAGE_PAUSE_MS } from '../../../../src/types/limits.js';
 import { HttpHarness } from '../../../support/doors/http/asking.js';
+import { refreshUntil, useFixedRefreshInterval } from '../../../support/doors/http/views.js';
 import { PATIENCE_MS } from '../../../support/patience.js';
+
+useFixedRefreshInterval();
 
 let member: HttpHarness;
 beforeAll(async () => {
@@ -44,7 +47,7 @@ class Page {
 }
 
 const register = (id: string) =>
-  member.put(`/services/web/instances/${id}?ttl=15s`, { port: 8080, address: '10.0.0.1' });
+  member.put(`/services/web/instances/${id}?ttl=600s`, { port: 8080, address: '10.0.0.1' });
 
 test('all who look at the same are told the same, twice a second at most', async () => {
   const pages = await Promise.all(Array.from({ length: 20 }, () => Page.open('now')));
@@ -52,16 +55,16 @@ test('all who look at the same are told the same, twice a second at most', async
     () => expect(pages.every(({ tags }) => tags.length > 0)).toBe(true),
     PATIENCE_MS,
   );
-  const beganAt = performance.now();
+  const beganAt = member.harness.time.nowMs();
   for (let i = 0; i < 60; i++) await register(`i${i}`);
-  const tookMs = performance.now() - beganAt;
-  await vi.waitFor(async () => {
+  const tookMs = member.harness.time.nowMs() - beganAt;
+  await refreshUntil(member.harness, async () => {
     expect(pages[0]!.tags.length).toBeGreaterThan(1);
     const { headers } = await fetch(`${member.base}/ui/views/now`);
     expect(pages.map(({ tags }) => `"${tags.at(-1)}"`)).toEqual(
       pages.map(() => headers.get('etag')),
     );
-  }, PATIENCE_MS);
+  });
   const [{ tags }] = pages as [Page];
   expect(tags.length).toBeLessThanOrEqual(4 + tookMs / PAGE_PAUSE_MS);
   for (const page of pages) {
@@ -71,14 +74,19 @@ test('all who look at the same are told the same, twice a second at most', async
 });
 
 test('a page that has not changed is not sent again', async () => {
+  // The view may be refreshed, and change, between the two requests.
+  await expect.poll(revalidate).toBe(304);
+});
+
+async function revalidate(): Promise<number> {
   const first = await fetch(`${member.base}/ui/views/cluster`);
   const etag = first.headers.get('etag')!;
   await first.text();
   const again = await fetch(`${member.base}/ui/views/cluster`, {
     headers: { 'if-none-match': etag },
   });
-  expect(again.status).toBe(304);
-});
+  return again.status;
+}
 
 test.each([
   ['service?name=a/b', 400],

@@ -1,18 +1,18 @@
 /** Goal: each view of the page tells what is true, in the words of the command line, to whoever may know it. */
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openHttpDoor } from '../../../../src/doors/http/server.js';
 import { rolloutFields } from '../../../../src/roll/rollout.js';
 import type { Views } from '../../../../src/types/views.js';
 import { Harness } from '../../../support/doors/grpc/harness.js';
+import { refreshUntil, useFixedRefreshInterval } from '../../../support/doors/http/views.js';
 import { mentioning } from '../../../support/errors.js';
-import { PATIENCE_MS } from '../../../support/patience.js';
 import { redact } from '../../../support/redact.js';
+
+useFixedRefreshInterval();
 
 let harness: Harness;
 let base: string;
 beforeAll(async () => {
-  // A view rests for as long as its making took processor time: on a busy machine a test would be shown one from long before.
-  vi.spyOn(process, 'cpuUsage').mockReturnValue({ user: 0, system: 0 });
   harness = await Harness.start({ further: [openHttpDoor] });
   base = `http://${harness.member.doors[1]!.address}`;
 });
@@ -79,10 +79,10 @@ test('a service that nobody serves any more is a problem, until it is taken off 
   await send('DELETE', 'services/hello/instances/a');
   const problem = { level: 'broken', cause: 'services/hello?tab=left' };
   const problems = async () => (await view('now')).problems;
-  await vi.waitFor(async () => expect(await problems()).toMatchObject([problem]), PATIENCE_MS);
+  await refreshUntil(harness, async () => expect(await problems()).toMatchObject([problem]));
   expect((await problems())[0]!.word).toMatchInlineSnapshot(`"NOBODY UP"`);
   await send('DELETE', 'values/services/hello');
-  await vi.waitFor(async () => expect(await problems()).toEqual([]), PATIENCE_MS);
+  await refreshUntil(harness, async () => expect(await problems()).toEqual([]));
 });
 
 test('a service page says since when it is short as soon as it is', async () => {
@@ -106,7 +106,7 @@ test('who left and came back stands among those that left, with why, and not as 
   expect(instances).toHaveLength(1);
   // It came last, though others had come before it left.
   const latest = async () => (await view('events', 'kind=instances')).happenings[0]!.kind;
-  await vi.waitFor(async () => expect(await latest()).toBe('joined'), PATIENCE_MS);
+  await refreshUntil(harness, async () => expect(await latest()).toBe('joined'));
 });
 
 test('a problem leads to where its cause is seen: who drains has not left', async () => {
@@ -117,13 +117,12 @@ test('a problem leads to where its cause is seen: who drains has not left', asyn
     (await view('now')).problems.find(({ text }) =>
       ['held', '0', '2'].every((v) => text.includes(v)),
     );
-  await vi.waitFor(
-    async () => expect(await find()).toMatchObject({ cause: 'services/held' }),
-    PATIENCE_MS,
+  await refreshUntil(harness, async () =>
+    expect(await find()).toMatchObject({ cause: 'services/held' }),
   );
   await send('DELETE', 'services/held/instances/a/override');
   await send('PUT', 'services/held/settings', { fields: { expected: '1' } });
-  await vi.waitFor(async () => expect(await find()).toBeUndefined(), PATIENCE_MS);
+  await refreshUntil(harness, async () => expect(await find()).toBeUndefined());
 });
 
 test('every view answers where there is next to nothing', async () => {
@@ -160,7 +159,7 @@ test('a service that has lost somebody says so in each view, though nobody has s
   const said = { port: 8080, address: '10.0.0.1' };
   await send('PUT', 'services/losing/instances/goes?ttl=2s', said);
   const row = async () => (await view('services', 'find=losing&problems=true')).rows[0];
-  await vi.waitFor(async () => expect(await row()).toMatchObject({ lost: 1 }), PATIENCE_MS);
+  await refreshUntil(harness, async () => expect(await row()).toMatchObject({ lost: 1 }));
   const { problems } = await view('now');
   const lost = problems.find(({ cause }) => cause.startsWith('services/losing'))!;
   expect([lost.word, lost.text]).toMatchInlineSnapshot(`

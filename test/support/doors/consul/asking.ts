@@ -1,9 +1,10 @@
 /** A member with its Consul door, asked as Consul's clients ask. */
 
-import { type Client, connect } from '../../../../src/client/index.js';
+import type { Client } from '../../../../src/client/index.js';
 import { openConsulDoor } from '../../../../src/doors/consul/server.js';
 import type { DoorOpener } from '../../../../src/server/door.js';
 import type { Time } from '../../../../src/types/ports.js';
+import { connect } from '../../client.js';
 import { Harness } from '../grpc/harness.js';
 
 export interface Said {

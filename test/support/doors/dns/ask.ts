@@ -2,6 +2,7 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { decode, encode, type Packet, type RecordType } from 'dns-packet';
+import { until } from '../../drill.js';
 
 export const question = (name: string, type: RecordType): Packet => ({
   ...{ type: 'query', id: 1 },
@@ -17,4 +18,10 @@ export function askAt(address: string) {
     socket.close();
     return decode(message) as never;
   };
+}
+
+/** Waits until the catalog is loaded. Before that, a query can time out with SERVFAIL. */
+export async function untilServing(address: string, zone = 'rollcall.internal'): Promise<void> {
+  const isServing = async () => (await askAt(address)(`none.${zone}`, 'A')).rcode !== 'SERVFAIL';
+  await until(isServing, 'the catalog is loaded');
 }

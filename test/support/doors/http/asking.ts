@@ -3,6 +3,9 @@ import { openHttpDoor } from '../../../../src/doors/http/server.js';
 import type { Time } from '../../../../src/types/ports.js';
 import { Harness } from '../grpc/harness.js';
 
+/** Longer than the interval at which an event stream checks access and sends a keep-alive. */
+export const KEEP_ALIVE_MS = 6_000;
+
 export interface Answer {
   readonly status: number;
   readonly headers: Headers;

@@ -1,0 +1,125 @@
+/** Goal: members look after servers that leave it to Consul's agent, where an operator lets them, and nobody turns that against others. */
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { Reach } from '../../../src/doors/consul/reach.js';
+import { connect } from '../../support/client.js';
+import { ConsulHarness } from '../../support/doors/consul/asking.js';
+import { checkStatus, runChecksUntil, serve } from '../../support/doors/consul/checks.js';
+import { mentioning } from '../../support/errors.js';
+
+let consul: ConsulHarness;
+beforeAll(async () => {
+  consul = await ConsulHarness.start({ checks: '127.0.0.1' });
+});
+afterAll(() => consul.stop());
+
+const register = (body: object) =>
+  consul.ask('/v1/agent/service/register', { method: 'PUT', body: JSON.stringify(body) });
+const becomes = (name: string, wanted: string) =>
+  runChecksUntil(consul, () => checkStatus(consul, name), wanted);
+
+test.each(['HTTP', 'TCP'])(
+  'a server is passing while it answers by %s, and critical else',
+  async (kind) => {
+    const { server, port } = await serve((_, response) => response.end());
+    const place = kind === 'HTTP' ? `http://127.0.0.1:${port}/health` : `127.0.0.1:${port}`;
+    const Name = `by-${kind}`;
+    const Check = { [kind]: place, Interval: '1s', Timeout: '10s', Header: null };
+    expect(await register({ Name, Port: port, Check })).toMatchObject({ status: 200 });
+    await becomes(Name, 'passing');
+    server.close();
+    server.closeAllConnections();
+    await becomes(Name, 'critical');
+    await serve((_, response) => response.end(), port);
+    await becomes(Name, 'passing');
+  },
+);
+
+test('a redirection is not followed', async () => {
+  let visits = 0;
+  const inner = await serve((_, response) => response.end(String(++visits)));
+  let asked = 0;
+  const outer = await serve((_, response) => {
+    asked++;
+    response.writeHead(302, { location: `http://127.0.0.1:${inner.port}/` }).end();
+  });
+  const Check = { HTTP: `http://127.0.0.1:${outer.port}/`, Interval: '1s', Status: 'passing' };
+  await register({ Name: 'redirects', Port: 1, Check });
+  await becomes('redirects', 'critical');
+  expect([asked > 0, visits]).toEqual([true, 0]);
+});
+
+test.each([
+  [{ HTTP: 'http://10.0.0.1/' }, ['10.0.0.1', '--consul-checks']],
+  [{ HTTP: 'http://[::ffff:169.254.169.254]/latest' }, ['::ffff:a9fe:a9fe', '--consul-checks']],
+  [{ HTTP: 'http://2130706434/' }, ['127.0.0.2', '--consul-checks']],
+  [{ HTTP: 'file:///etc/passwd' }, ['http://', 'file:///etc/passwd']],
+  [{ TCP: '127.0.0.1' }, ['TCP', '127.0.0.1']],
+  [{ HTTP: 'http://127.0.0.1/', Method: 'DELETE' }, ['GET', 'Method']],
+  [{ HTTP: 'http://127.0.0.1/', Header: { a: ['b'] } }, ['GET', 'Header']],
+  [{ HTTP: 'http://127.0.0.1/', Interval: 'soon' }, ['Interval', 'soon']],
+])('%j is refused', async (check, mentions) => {
+  const said = await register({ Name: 'refused', Port: 1, Check: { Interval: '10s', ...check } });
+  expect([said.status, said.body]).toEqual([400, mentioning(...mentions)]);
+});
+
+test('members look at the default namespace alone, and say so to whoever names another, or belongs to it', async () => {
+  await consul.roll.admin.createNamespace('team');
+  const owner = connect(consul.harness.address, { namespace: 'team' });
+  onTestFinished(() => owner.close());
+  const token = await owner.admin.access.createToken('server', { roles: ['service'] });
+  const Check = { TCP: '127.0.0.1:1', Interval: '1s' };
+  const body = JSON.stringify({ Name: 'elsewhere', Port: 1, Check });
+  for (const [query, shown] of [
+    ['?ns=team', ''],
+    ['', token],
+  ] as const) {
+    const headers = { 'x-consul-token': shown };
+    const path = `/v1/agent/service/register${query}`;
+    const said = await consul.ask(path, { method: 'PUT', body, headers });
+    expect(said.status).toBe(400);
+    expect(said.body).toMatchSnapshot();
+  }
+});
+
+test('where rules are enforced, members look after whoever may register', async () => {
+  const guarded = await ConsulHarness.start({ checks: '127.0.0.1' });
+  onTestFinished(() => guarded.stop());
+  const founder = connect(guarded.harness.address);
+  onTestFinished(() => founder.close());
+  const { access } = founder.admin;
+  const admin = await access.createToken('admin', { roles: ['admin'] });
+  const owner = connect(guarded.harness.address, { token: admin });
+  onTestFinished(() => owner.close());
+  await access.setRole('server', ['register guarded']);
+  const token = await access.createToken('server', { roles: ['server'] });
+  const team = await access.createToken('reader', { roles: ['caller'] });
+  const accepted = { acceptStrangersAsMembers: true, acceptLosses: true };
+  await owner.admin.access.setMode('enforce', accepted);
+
+  const { server, port } = await serve((_, response) => response.end());
+  const Check = { HTTP: `http://127.0.0.1:${port}/`, Interval: '1s' };
+  const put = (shown: string | undefined, Name = 'guarded') => {
+    const headers: Record<string, string> = shown === undefined ? {} : { 'x-consul-token': shown };
+    const body = JSON.stringify({ Name, Port: port, Check });
+    return guarded.ask('/v1/agent/service/register', { method: 'PUT', body, headers });
+  };
+  for (const [shown, name] of [[undefined], [team], [token, 'other']] as const)
+    expect(await put(shown, name)).toMatchObject({ status: 403 });
+  expect(await put(token)).toMatchObject({ status: 200 });
+  const status = () => checkStatus(guarded, 'guarded', { 'x-consul-token': admin });
+  const becomes = (wanted: string) => runChecksUntil(guarded, status, wanted);
+  await becomes('passing');
+  server.close();
+  server.closeAllConnections();
+  await becomes('critical');
+  await serve((_, response) => response.end(), port);
+  await becomes('passing');
+});
+
+test('where clouds tell machines their secrets members go only if it is named exactly', () => {
+  const metadata = '169.254.169.254';
+  expect(new Reach('169.254.0.0/16,0.0.0.0/0').has(metadata)).toBe(false);
+  expect(new Reach('169.254.0.0/16').has('169.254.1.1')).toBe(true);
+  expect(new Reach(`10.0.0.0/8, ${metadata}`).has(metadata)).toBe(true);
+  expect(new Reach(undefined).has('127.0.0.1')).toBe(false);
+});
