@@ -24,13 +24,6 @@ const idsOf = async (client: TestClient) =>
   (await client.instances('s')).instances.map(({ id }) => id);
 type TestClient = ReturnType<TestCluster['connect']>;
 
-test('it stays when its client closes', async () => {
-  const { client, other } = await setUp();
-  await client.register('s', { port: 1 }, STATIC);
-  await client.close();
-  expect(await idsOf(other)).toEqual(['fixed']);
-});
-
 test('it is taken back when its caller was told that the outcome is unknown', async () => {
   const { cluster, client, other } = await setUp();
   const resume = pauseAll(cluster);

@@ -3,11 +3,11 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { faultsTo } from '../../../src/api/attach.js';
 import { Pulse } from '../../../src/api/pulse.js';
 import { Rolls } from '../../../src/api/rolls.js';
-import { connect } from '../../../src/client/index.js';
 import type { Service, Sink } from '../../../src/server/service.js';
 import { systemTime } from '../../../src/time/system.js';
 import { MEMBER_ITSELF } from '../../../src/types/access.js';
 import { asRevision } from '../../../src/types/ids.js';
+import { connect } from '../../support/client.js';
 import { Harness, SILENT } from '../../support/doors/grpc/harness.js';
 
 const READER = { identities: ['ip:127.0.0.1'] };

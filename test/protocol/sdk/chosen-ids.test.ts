@@ -1,9 +1,9 @@
 /** Ids that nobody has named. Machines share hostnames: nobody is kept from the roll, or pushed off it, for a name of our choice. */
 import { hostname } from 'node:os';
 import { expect, onTestFinished, test } from 'vitest';
-import { startTestCluster } from '../../../src/testing/index.js';
 import { until } from '../../support/drill.js';
 import { errorWith } from '../../support/errors.js';
+import { startTestCluster } from '../../support/test-cluster.js';
 
 const NAME = `${hostname()}-8080`;
 const at = (address: string) => ({ port: 8080, address });

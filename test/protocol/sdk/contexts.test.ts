@@ -2,8 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client, ClientLogger } from '../../../src/client/index.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { collect } from '../../support/collect.js';
+import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
 
 const request = new AsyncLocalStorage<string>();
 const PLACE = { address: '10.0.0.1', port: 80 };
@@ -45,7 +44,7 @@ test('each listener runs in the context in which it was registered', async () =>
     view.subscribe(note('view'));
     view.watchCalls(note('call'));
     view.watchHealth(note('health'));
-    const session = await client.session({ timeoutMs: 2_000 });
+    const session = await client.session();
     session.signal.addEventListener('abort', note('session'));
     const held = await client.lock('/l').acquire();
     held.signal.addEventListener('abort', note('lock'));
@@ -68,27 +67,11 @@ test('each listener runs in the context in which it was registered', async () =>
     await other.admin.revokeSession(session.id);
     await other.deregister('web', 'a');
     const ends = ['lock', 'session', 'registration', 'health'];
-    await expect.poll(() => ends.filter((end) => !seen.has(end)), { timeout: 5_000 }).toEqual([]);
+    await expect.poll(() => ends.filter((end) => !seen.has(end))).toEqual([]);
     await client.close();
   });
   const { log, ...others } = Object.fromEntries([...seen].map(([what, ids]) => [what, [...ids]]));
   expect(log).toEqual(['start']);
   expect(others).toEqual(Object.fromEntries(Object.keys(others).map((what) => [what, ['second']])));
   expect(Object.keys(others).length).toBe(11);
-});
-
-test('the connection that all share keeps nothing of the request that opened it', async () => {
-  const storage = new AsyncLocalStorage<object>();
-  const shared = cluster.connect();
-  const opened = await storage.run({ big: true }, async () => {
-    await shared.get('/n');
-    return new WeakRef(storage.getStore()!);
-  });
-  await expect
-    .poll(() => {
-      collect();
-      return opened.deref() === undefined;
-    })
-    .toBe(true);
-  await shared.set('/n', 'x');
 });

@@ -2,8 +2,8 @@
 import { createServer } from 'node:http';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { errorWith } from '../../support/errors.js';
+import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
 
 const PLACE = { address: '10.0.0.1', port: 80 };
 let cluster: TestCluster;
@@ -44,10 +44,12 @@ const ACTS: Record<string, () => Promise<unknown>> = {
   discover: () => client.discover('web').ready({ min: 0 }),
   'a value': () => client.value('/').ready(),
   'a lock': () => client.lock('/l').run(async () => undefined),
-  'a deadline': () =>
-    expect(client.discover('nobody').ready({ timeoutMs: 50 })).rejects.toThrow(
+  'a deadline': async () => {
+    const view = await client.discover('nobody').ready({ min: 0 });
+    await expect(view.ready({ timeoutMs: 50 })).rejects.toThrow(
       errorWith('TIMEOUT', 'nobody', '0', '1'),
-    ),
+    );
+  },
   'a test cluster': () => cluster.leader(),
 };
 

@@ -3,10 +3,10 @@
  * finds one on the roll (JSON can hold it) goes on reading.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
 import type { Client } from '../../../src/client/types.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { connect } from '../../support/client.js';
 import { until } from '../../support/drill.js';
+import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
 
 const HALF = '👋'.slice(0, 1);
 const PLACE = { address: '10.0.0.1', port: 80 };
@@ -17,7 +17,7 @@ let client: Client;
 
 beforeAll(async () => {
   cluster = await startTestCluster({ members: 1 });
-  client = cluster.connect({ timeoutMs: 20_000 });
+  client = cluster.connect();
   await client.create('/a', 'x');
 });
 

@@ -7,17 +7,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { toFile } from '../../../src/backup/read.js';
-import { type Client, connect } from '../../../src/client/index.js';
+import type { Client } from '../../../src/client/index.js';
 import { createIds } from '../../../src/client/recipes/ids.js';
 import { openGrpcDoor } from '../../../src/doors/grpc/server.js';
 import { startMember } from '../../../src/server/main.js';
 import { restoreBackup } from '../../../src/server/recover/restore.js';
 import { systemTime } from '../../../src/time/system.js';
 import { DEFAULT_CLUSTER } from '../../../src/types/history.js';
+import { connect } from '../../support/client.js';
 import { SILENT } from '../../support/doors/grpc/harness.js';
 import { errorWith } from '../../support/errors.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
-import { PATIENCE_MS } from '../../support/patience.js';
 
 const RESERVED_MS = 20_000;
 
@@ -29,7 +29,7 @@ async function start(dataDir: string, time: FastForwardClock) {
     doors: [{ listen: '127.0.0.1:0', open: openGrpcDoor }],
   });
   while (!member.service.status().hasQuorum) await time.advance(100);
-  const client = connect(member.doors[0]!.address, { timeoutMs: PATIENCE_MS });
+  const client = connect(member.doors[0]!.address);
   const stop = async () => {
     await client.close();
     // A lone leader waits for a second to hand over; that wait need not take real time.

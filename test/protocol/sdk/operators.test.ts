@@ -1,8 +1,8 @@
 /** What operators ask and do through the SDK, against members in this process. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { errorWith } from '../../support/errors.js';
+import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
 
 let cluster: TestCluster;
 let client: Client;
@@ -25,11 +25,11 @@ async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
 
 describe('sessions', () => {
   test('are listed with what their clients say of themselves', async () => {
-    const session = await client.session({ timeoutMs: 7_000 });
+    const session = await client.session({ timeoutMs: 70_000 });
     onTestFinished(() => session.close());
     await session.create(`/${fresh('e')}`, '');
     const listed = (await collect(client.admin.sessions())).find(({ id }) => id === session.id);
-    expect(listed).toMatchObject({ label: 'the operator', timeoutMs: 7_000, nodes: 1 });
+    expect(listed).toMatchObject({ label: 'the operator', timeoutMs: 70_000, nodes: 1 });
     expect(listed!.openedAt).toBeGreaterThan(Date.UTC(2020, 0));
   });
 
@@ -82,21 +82,6 @@ describe('services', () => {
     });
     const shown = await client.admin.service(service);
     expect(shown).toMatchObject({ service, exists: true, settings: set, instances: 1 });
-  });
-
-  test('are described with the subscribers of all members', async () => {
-    const service = fresh('s');
-    const registration = await client.register(service, { port: 1 });
-    onTestFinished(() => registration.close());
-    for (const endpoint of cluster.endpoints) {
-      const other = cluster.connect({ learnMembers: false, label: endpoint });
-      await other.discover(service).ready();
-    }
-    expect((await client.admin.service(service)).subscribers).toBeGreaterThanOrEqual(3);
-    expect(await client.admin.service(fresh('none'))).toMatchObject({
-      exists: false,
-      subscribers: 0,
-    });
   });
 
   test('keep a record of who left them and why', async () => {

@@ -1,8 +1,8 @@
 /** What others decide about an instance before its own client looks at it is final all the same. */
 import { expect, test } from 'vitest';
-import { startTestCluster } from '../../../src/testing/index.js';
 import { isRollcallError } from '../../../src/types/errors.js';
 import { until } from '../../support/drill.js';
+import { startTestCluster } from '../../support/test-cluster.js';
 
 const PLACE = { address: '10.0.0.1', port: 80 };
 

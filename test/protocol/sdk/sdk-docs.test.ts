@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
 
 const TEXT = readFileSync(new URL('../../../docs/sdk.md', import.meta.url), 'utf8');
 const BLOCKS = [...TEXT.matchAll(/^```js\n([\s\S]*?)^```$/gm)].map(([, text]) => text!);
@@ -13,7 +13,7 @@ let client: Client;
 
 beforeAll(async () => {
   cluster = await startTestCluster({ members: 1 });
-  client = cluster.connect({ timeoutMs: 20_000 });
+  client = cluster.connect();
 });
 
 afterAll(() => cluster.close());

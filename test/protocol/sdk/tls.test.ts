@@ -3,12 +3,13 @@ import { once } from 'node:events';
 import { type AddressInfo, connect as dial } from 'node:net';
 import { createServer, type TlsOptions as ServerOptions } from 'node:tls';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { connect, type TlsOptions } from '../../../src/client/index.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import type { TlsOptions } from '../../../src/client/index.js';
 import { createAuthority } from '../../support/certificates.js';
+import { connect } from '../../support/client.js';
 import { CertificateFolder } from '../../support/credentials.js';
 import { errorWith } from '../../support/errors.js';
 import { redact } from '../../support/redact.js';
+import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
 
 let cluster: TestCluster;
 const authority = createAuthority('the authority');

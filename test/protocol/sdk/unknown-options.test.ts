@@ -1,10 +1,11 @@
 /** An option that is not known is refused with the right one, wherever options are taken: none is left out silently. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type Client, connect } from '../../../src/client/index.js';
+import type { Client } from '../../../src/client/index.js';
 import { createDispatcher } from '../../../src/integrations/http/index.js';
 import { serve } from '../../../src/integrations/servers/index.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { connect } from '../../support/client.js';
 import { errorWith } from '../../support/errors.js';
+import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
 
 let cluster: TestCluster;
 let client: Client;
@@ -29,7 +30,7 @@ const CALLS: readonly (readonly [string, string, Call])[] = [
   ],
   ['roll', 'filter.zone', (it) => it.roll('web', untyped({ zone: 'a' }))],
   ['instances', 'filter.states', (it) => it.instances('web', untyped({ states: ['UP'] }))],
-  ['get', 'timeoutMs', (it) => it.get('/', untyped({ timeout: 5 }))],
+  ['get', 'timeoutMs', (it) => it.get('/', untyped({ timeout: '5s' }))],
   ['list', 'recursive', (it) => it.list('/', untyped({ recursiv: true }))],
   ['create', 'ttlMs', (it) => it.create('/x', '', untyped({ ttl: 5 }))],
   ['create', 'parents', (it) => it.create('/x/y', '', untyped({ parent: true }))],
@@ -39,13 +40,13 @@ const CALLS: readonly (readonly [string, string, Call])[] = [
   ['session', 'graceMs', (it) => it.session(untyped({ grace: 5 }))],
   ['register', 'tags', (it) => it.register('web', 80, untyped({ tag: { v: '7' } }))],
   ['register', 'address', (it) => it.register('web', untyped({ port: 80, adress: 'a' }))],
-  ['lock', 'timeoutMs', (it) => it.lock('/l').acquire(untyped({ timeout: 5 }))],
+  ['lock', 'timeoutMs', (it) => it.lock('/l').acquire(untyped({ timeout: '5s' }))],
   ['run', 'value', (it) => it.election('/e').run(async () => 1, untyped({ vale: 'a' }))],
   ['value', 'parse', (it) => it.value<string>('/x', untyped({ parser: JSON.parse }))],
   ['status', 'endpoint', (it) => it.status(untyped({ endpoints: 'a:1' }))],
   ['setQuota', 'nodesMax', (it) => it.admin.setQuota('/x', untyped({ nodes: 5 }))],
   ['settings', 'minimumHealthy', (it) => it.admin.setService('web', untyped({ minHealthy: 5 }))],
-  ['connect', 'timeoutMs', () => connect('a:1', untyped({ timeout: 5 }))],
+  ['connect', 'timeoutMs', () => connect('a:1', untyped({ timeout: '5s' }))],
   ['connect', 'locality.zone', () => connect('a:1', untyped({ zone: 'a' }))],
   ['createDispatcher', 'attemptsMax', (it) => createDispatcher(it, untyped({ attempts: 1 }))],
   [

@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ids } from '../../../src/client/index.js';
 import type { Client } from '../../../src/client/types.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
 
 let cluster: TestCluster;
 let client: Client;
@@ -18,7 +18,7 @@ const PLACE = { address: '10.0.0.1', port: 80 };
 
 beforeAll(async () => {
   cluster = await startTestCluster({ members: 1 });
-  client = cluster.connect({ timeoutMs: 2_000 });
+  client = cluster.connect();
   await client.create('/a', 'x');
 });
 

@@ -5,10 +5,11 @@ import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { askOnce, PEER_SERVICE } from '../../../src/transport/grpc/service.js';
 import { mentioning } from '../../support/errors.js';
+import { PATIENCE_MS } from '../../support/patience.js';
 
 const join = (port: number) =>
   askOnce({
-    ...{ address: `127.0.0.1:${port}`, method: PEER_SERVICE.Join, timeoutMs: 5_000 },
+    ...{ address: `127.0.0.1:${port}`, method: PEER_SERVICE.Join, timeoutMs: PATIENCE_MS },
     request: {
       ...{ name: '', memberId: '', peerAddress: '', clusterId: '' },
       generation: 1,

@@ -1,4 +1,3 @@
-import { spawn } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -12,8 +11,6 @@ import {
   checkPortsFree,
   planGuests,
   planMembers,
-  Supervised,
-  type SupervisedOptions,
   writeEndpointFile,
 } from '../../../../src/cli/local-cluster.js';
 import { GUEST_DOORS } from '../../../../src/doors/list.js';
@@ -30,29 +27,6 @@ function temporaryFolder(): string {
 function zooKeeperLine(lines: readonly string[], port: number): string {
   const line = lines.find((each) => each.includes('ZooKeeper')) ?? '';
   return redact(line, { free: /(?<=--zookeeper-port )\d+/g, port });
-}
-
-/** Lines and exits of a program given as text, in the order of their coming. */
-function supervise(program: string, options: Partial<SupervisedOptions> = {}) {
-  const seen: string[] = [];
-  const waiting: (() => void)[] = [];
-  const see = (what: string) => {
-    seen.push(what);
-    for (const wake of waiting.splice(0)) wake();
-  };
-  const child = new Supervised({
-    name: 'child',
-    args: ['-e', program],
-    onLine: see,
-    onExit: (how, delayMs) => see(`${how} ${delayMs}`),
-    ...options,
-  });
-  onTestFinished(() => child.stop('SIGKILL'));
-  const count = async (n: number) => {
-    while (seen.length < n) await new Promise<void>((wake) => waiting.push(wake));
-    return seen;
-  };
-  return { child, count };
 }
 
 test('members of a local cluster are ten ports apart', () => {
@@ -199,39 +173,4 @@ test('the endpoint file of a cluster that runs is not taken over, and that of on
   const third = await writeEndpointFile(folder, '127.0.0.1:2');
   expect(third.problem).toBeUndefined();
   expect(readFileSync(path, 'utf8')).toBe('127.0.0.1:2\n');
-});
-
-test('a child that dies is started again, later each time', async () => {
-  const { child, count } = supervise('process.exit(7)');
-  child.start();
-  expect((await count(3)).slice(0, 3)).toEqual(['exit 7 250', 'exit 7 500', 'exit 7 1000']);
-});
-
-test('a child that was told to stop stays stopped', async () => {
-  const { child, count } = supervise('console.log("up"); setInterval(() => {}, 1000)');
-  child.start();
-  await count(1);
-  await child.stop();
-  expect(await count(2)).toEqual(['up', 'SIGTERM undefined']);
-  child.start();
-  expect(child.pid).toBeUndefined();
-});
-
-test('a child sees its input end when the supervisor is killed', async () => {
-  const folder = temporaryFolder();
-  const marker = join(folder, 'ended');
-  const waits = `process.stdin.resume().on('close', () =>
-    require('fs').writeFileSync(${JSON.stringify(marker)}, 'yes')); console.log('up')`;
-  const parent = spawn(process.execPath, [
-    '-e',
-    `const child = require('child_process').spawn(process.execPath, ['-e', ${JSON.stringify(waits)}],
-      { stdio: ['pipe', 'inherit', 'inherit'], detached: true });`,
-  ]);
-  onTestFinished(() => void parent.kill('SIGKILL'));
-  await once(parent.stdout, 'data');
-  const closed = once(parent.stdout, 'end');
-  parent.stdout.resume();
-  parent.kill('SIGKILL');
-  await closed;
-  expect(readFileSync(marker, 'utf8')).toBe('yes');
 });

@@ -1,8 +1,8 @@
 /** Nobody takes a third of a service off the roll by a change of the rules that he took for harmless. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { mode, revoke, revokeToken } from '../../../../src/cli/commands/access.js';
-import { startTestCluster } from '../../../../src/testing/index.js';
 import { mentioning } from '../../../support/errors.js';
+import { startTestCluster } from '../../../support/test-cluster.js';
 
 test('a change of the rules says what leaves the roll, and wants --yes where that is much', async () => {
   const cluster = await startTestCluster({ members: 1 });

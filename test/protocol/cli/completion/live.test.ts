@@ -1,7 +1,7 @@
 /** Goal: what is offered after Tab is what the command can answer, also of those who left. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type Completion, liveNames } from '../../../../src/cli/commands/completion.js';
-import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
 
 let cluster: TestCluster;
 

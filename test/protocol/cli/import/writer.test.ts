@@ -7,8 +7,8 @@ import { type MovedNode, Tally } from '../../../../src/cli/import/lines.js';
 import { TreeWriter, ZooKeeperTree } from '../../../../src/cli/import/run.js';
 import { Connection } from '../../../../src/cli/import/zookeeper/connection.js';
 import type { Client } from '../../../../src/client/index.js';
-import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
 import { Secret } from '../../../../src/types/secret.js';
+import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
 
 /** Without a user and a password. */
 const NOBODY = new Secret('');

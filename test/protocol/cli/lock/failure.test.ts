@@ -8,9 +8,9 @@ import {
 } from '../../../../src/cli/commands/lock.js';
 import { CAUSES, describeFailure, Exit } from '../../../../src/cli/errors.js';
 import type { Client } from '../../../../src/client/index.js';
-import { startTestCluster } from '../../../../src/testing/index.js';
 import { ERROR_CODES, RollcallError } from '../../../../src/types/errors.js';
 import { errorWith, mentioning } from '../../../support/errors.js';
+import { startTestCluster } from '../../../support/test-cluster.js';
 
 const PATH = '/locks/nightly';
 const failure = (error: unknown) => describeFailure(lockFailure(error, PATH), 'r1:8655');

@@ -1,7 +1,7 @@
 /** A namespace that was mistyped is told from one that is closed, to whoever may know all of them and to nobody else. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { noSuchNamespace } from '../../../../src/cli/near/lookup.js';
-import { connect } from '../../../../src/client/index.js';
+import { connect } from '../../../support/client.js';
 import { eventually, Harness } from '../../../support/doors/grpc/harness.js';
 import { mentioning } from '../../../support/errors.js';
 

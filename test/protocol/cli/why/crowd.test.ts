@@ -2,11 +2,11 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { describeWhy, readWhyFacts, type WhyFacts } from '../../../../src/cli/commands/why.js';
 import type { Client } from '../../../../src/client/index.js';
-import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../../../src/types/limits.js';
 import { until } from '../../../support/drill.js';
 import { mentioning } from '../../../support/errors.js';
 import { redact } from '../../../support/redact.js';
+import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
 
 const MANY = 4 * DEPARTURES_PER_SERVICE_MAX;
 

@@ -2,7 +2,6 @@
 import type { experimental } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { installResolver, type RollEndpoint } from '../../../../src/integrations/grpc/index.js';
-import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
 import {
   createCaller,
   GENERATIONS,
@@ -10,6 +9,8 @@ import {
   type NamedServer,
   startServer,
 } from '../../../support/integrations/grpc/support.js';
+import { PATIENCE_MS } from '../../../support/patience.js';
+import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
 
 const POLICY = 'looks_at_endpoints';
 
@@ -58,7 +59,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     installResolver(client, { grpc });
     const config = JSON.stringify({ loadBalancingConfig: [{ [POLICY]: {} }] });
     const caller = createCaller(grpc, 'rollcall:///web', { 'grpc.service_config': config });
-    expect(await caller.who()).toBe('a');
+    expect(await caller.who({ withinMs: PATIENCE_MS })).toBe('a');
     caller[Symbol.dispose]();
     expect(seen.at(-1)).toMatchObject([
       {

@@ -2,7 +2,6 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Client } from '../../../../src/client/index.js';
 import { installResolver } from '../../../../src/integrations/grpc/index.js';
-import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
 import { until } from '../../../support/drill.js';
 import {
   type Caller,
@@ -11,6 +10,8 @@ import {
   type NamedServer,
   startServer,
 } from '../../../support/integrations/grpc/support.js';
+import { PATIENCE_MS } from '../../../support/patience.js';
+import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
 
 describe.each(GENERATIONS)('with %s', (_name, grpc) => {
   let cluster: TestCluster;
@@ -90,6 +91,6 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     } finally {
       named[Symbol.dispose]();
     }
-    expect(await caller.who()).toBe('a');
+    expect(await caller.who({ withinMs: PATIENCE_MS })).toBe('a');
   });
 });

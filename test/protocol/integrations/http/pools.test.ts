@@ -35,7 +35,7 @@ test('of too many that are still busy the oldest is cut off', async () => {
   expect(ended.sort()).toEqual([0, 1]);
   await pools.destroy(null);
   await Promise.all(requests);
-  expect(server.sockets).toBe(0);
+  await expect.poll(() => server.sockets).toBe(0);
 });
 
 test('a pool is kept while its instance is the same, and replaced when it is another', () => {

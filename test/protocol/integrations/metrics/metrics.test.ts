@@ -5,8 +5,8 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Client, DiscoverOptions, Discovery } from '../../../../src/client/index.js';
 import { instrument } from '../../../../src/integrations/metrics/index.js';
 import { TABLE } from '../../../../src/integrations/metrics/instrument.js';
-import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
 import { errorWith } from '../../../support/errors.js';
+import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
 
 let cluster: TestCluster;
 let client: Client;
@@ -14,7 +14,7 @@ let client: Client;
 beforeAll(async () => {
   cluster = await startTestCluster({ members: 1 });
   client = cluster.connect();
-}, 30_000);
+});
 
 afterAll(() => cluster.close());
 
@@ -154,17 +154,20 @@ test('the list shows with its state, its age and the states of its instances', a
   const { service } = discovery;
   await client.register(service, { address: '127.0.0.1', port: 9 }, { id: 'c', state: 'STARTING' });
   for await (const { instances } of discovery) if (instances.length === 3) break;
-  expect(await scrape(registry, discovery)).toEqual(
-    expect.arrayContaining([
-      'instances{state="UP"} 2',
-      'instances{state="STARTING"} 1',
-      'instances{state="DOWN"} 0',
-      'instances_suspect 0',
-      'view_state{state="LIVE"} 1',
-      'view_state{state="STALE"} 0',
-      'list_age_seconds 0',
-    ]),
-  );
+  // Polled, because a stall of the process makes the view stale until the next confirmation.
+  await expect
+    .poll(() => scrape(registry, discovery))
+    .toEqual(
+      expect.arrayContaining([
+        'instances{state="UP"} 2',
+        'instances{state="STARTING"} 1',
+        'instances{state="DOWN"} 0',
+        'instances_suspect 0',
+        'view_state{state="LIVE"} 1',
+        'view_state{state="STALE"} 0',
+        'list_age_seconds 0',
+      ]),
+    );
 });
 
 describe('a registry', () => {

@@ -16,7 +16,7 @@ import {
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import type { Client, Discovery } from '../../../../src/client/index.js';
 import { trace } from '../../../../src/integrations/opentelemetry/index.js';
-import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
 
 let cluster: TestCluster;
 let client: Client;
@@ -50,7 +50,7 @@ beforeAll(async () => {
   discovery = await client
     .discover('web', { balancer: 'round-robin', balancing })
     .ready({ min: 2 });
-}, 30_000);
+});
 
 afterAll(async () => {
   context.disable();

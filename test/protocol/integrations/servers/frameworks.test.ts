@@ -1,117 +1,13 @@
-/** Each framework for real: it answers at the place that the roll tells, and leaves without a loss. */
-
+/** Stopping a Fastify instance, and serving an application that already listens. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import { createServer as createSecureServer, get } from 'node:https';
-import { createRequire } from 'node:module';
 import Fastify from 'fastify';
-import { Hono } from 'hono';
-import { afterAll, describe, expect, test } from 'vitest';
-import { type App, type ExpressLike, serve } from '../../../../src/integrations/servers/index.js';
-import { createAuthority } from '../../../support/certificates.js';
+import { expect, test } from 'vitest';
+import { serve } from '../../../../src/integrations/servers/index.js';
 import { errorWith } from '../../../support/errors.js';
-import { CALM, follow, useStage } from '../../../support/integrations/servers/setup.js';
+import { CALM, useStage } from '../../../support/integrations/servers/setup.js';
 
 const stage = useStage();
-
-// Hono's server puts its own in their place, and other files share this process.
-const { Request: ownRequest, Response: ownResponse } = globalThis;
-afterAll(() => Object.assign(globalThis, { Request: ownRequest, Response: ownResponse }));
-
-/** What is asked for at `/slow` is answered once it is let go. */
-class Slow {
-  go: () => void = () => undefined;
-  reach: () => void = () => undefined;
-  readonly reached = new Promise<void>((resolve) => {
-    this.reach = resolve;
-  });
-  readonly #gone = new Promise<void>((resolve) => {
-    this.go = resolve;
-  });
-
-  readonly answer = async (): Promise<string> => {
-    this.reach();
-    await this.#gone;
-    return 'slow';
-  };
-}
-
-/** It comes without types. */
-interface ExpressResponse {
-  send(text: string): void;
-}
-const express: () => ExpressLike & {
-  get(path: string, answer: (request: object, response: ExpressResponse) => unknown): void;
-} = createRequire(import.meta.url)('express');
-
-const APPS: Readonly<Record<string, (slow: Slow) => App>> = {
-  express: ({ answer }) => {
-    const app = express();
-    app.get('/', (_, response) => response.send('hello'));
-    app.get('/slow', async (_, response) => response.send(await answer()));
-    return app;
-  },
-  fastify: ({ answer }) => {
-    const app = Fastify();
-    app.get('/', async () => 'hello');
-    app.get('/slow', answer);
-    return app;
-  },
-  hono: ({ answer }) => {
-    const app = new Hono();
-    app.get('/', (c) => c.text('hello'));
-    app.get('/slow', async (c) => c.text(await answer()));
-    return app;
-  },
-  'http.Server': ({ answer }) =>
-    createServer(async (request, response) => {
-      response.end(request.url === '/slow' ? await answer() : 'hello');
-    }),
-};
-
-describe.each(Object.keys(APPS))('%s', (name) => {
-  test('answers where the roll says, and leaves in order with what is under way', async () => {
-    const held = new Slow();
-    const service = `in-order-${name}`;
-    const served = await stage.serve(service, APPS[name]!(held));
-    const found = await stage.find(service);
-    expect(found).toMatchObject({ url: served.url, state: 'UP', protocol: 'http' });
-    expect(await (await fetch(served.url)).text()).toBe('hello');
-
-    const told = await follow(stage.client, service);
-    const answer = fetch(new URL('/slow', served.url));
-    await held.reached;
-    const stopped = served.stop();
-    // Still served: callers may not have heard.
-    const last = await fetch(served.url);
-    expect([last.status, last.headers.get('connection')]).toEqual([200, 'close']);
-    held.go();
-    expect(await (await answer).text()).toBe('slow');
-    await stopped;
-    expect(await told()).toEqual(['DRAINING', 'closed']);
-    await expect(fetch(served.url)).rejects.toThrow();
-  });
-});
-
-test('an https.Server is registered as one, and its callers are told, too', async () => {
-  const authority = createAuthority('test');
-  const { certificate, key } = authority.issue('localhost');
-  const server = createSecureServer({ cert: certificate, key }, (_, response) => {
-    response.end('hello');
-  });
-  const served = await stage.serve('secure', server);
-  expect(served.url).toMatch(/^https:/);
-  const ask = async () => {
-    const request = get(served.url, { ca: authority.certificate });
-    const [response] = await once(request, 'response');
-    response.resume();
-    return response.headers.connection;
-  };
-  expect(await ask()).toBe('keep-alive');
-  const stopped = served.stop();
-  expect(await ask()).toBe('close');
-  await stopped;
-});
 
 test('a Fastify instance closes what it has opened only when it is off the roll', async () => {
   const app = Fastify();

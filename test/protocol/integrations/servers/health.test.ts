@@ -110,7 +110,7 @@ describe('on the roll', () => {
   const server = () => createServer((_, response) => response.end());
   const state = async (service: string) => (await stage.find(service))?.state;
   const untilState = (service: string, wanted: string) =>
-    until(async () => (await state(service)) === wanted, wanted, 5_000);
+    until(async () => (await state(service)) === wanted, wanted);
 
   test('a server is UP, DOWN and UP again with its check', async () => {
     let isFit = true;

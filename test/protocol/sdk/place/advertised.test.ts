@@ -1,6 +1,6 @@
 /** A server behind a translated port: callers are told the outer place, and nonsense is refused before anything is registered. */
 import { expect, onTestFinished, test } from 'vitest';
-import { startTestCluster } from '../../../../src/testing/index.js';
+import { startTestCluster } from '../../../support/test-cluster.js';
 
 async function setUp() {
   const cluster = await startTestCluster({ members: 1 });

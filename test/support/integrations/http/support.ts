@@ -10,8 +10,8 @@ import type {
   RegisterOptions,
   Registration,
 } from '../../../../src/client/index.js';
-import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
 import { until } from '../../drill.js';
+import { startTestCluster, type TestCluster } from '../../test-cluster.js';
 
 export type Answer = (request: IncomingMessage, response: ServerResponse) => void;
 

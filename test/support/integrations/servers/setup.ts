@@ -3,7 +3,7 @@ import { afterAll, beforeAll, onTestFinished } from 'vitest';
 import type { Client, Instance } from '../../../../src/client/index.js';
 import type { App, Served, ServeOptions } from '../../../../src/integrations/servers/index.js';
 import { serve } from '../../../../src/integrations/servers/index.js';
-import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+import { startTestCluster, type TestCluster } from '../../test-cluster.js';
 
 /** No signals: the runner has its own. */
 export const CALM: ServeOptions = { host: '127.0.0.1', signals: false, drainWaitMs: 50 };

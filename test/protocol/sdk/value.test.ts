@@ -1,7 +1,7 @@
 /** A value that is followed: what its reader sees while the cluster is well, away, behind, or holds nonsense. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { Client, ValueSnapshot } from '../../../src/client/index.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
 
 let cluster: TestCluster;
 let client: Client;
@@ -21,7 +21,7 @@ function parseLimits(text: string): Limits {
 
 beforeAll(async () => {
   cluster = await startTestCluster();
-  client = cluster.connect({ timeoutMs: 20_000 });
+  client = cluster.connect();
 });
 
 afterAll(() => cluster.close());
@@ -81,25 +81,6 @@ test('rejects at once when the first data found is none', async () => {
   const failure = expect.objectContaining({ code: 'INVALID_ARGUMENT', cause: expect.any(Error) });
   await expect(limits.ready()).rejects.toEqual(failure);
 });
-
-test('is STALE with its age while no quorum stands, never empty, and LIVE again after', async () => {
-  const own = await startTestCluster();
-  onTestFinished(() => own.close());
-  const near = own.connect();
-  await near.put('/config/x', 'kept');
-  await using value = await near.value('/config/x').ready();
-  const states: string[] = [];
-  using _listening = value.subscribe((snapshot) => {
-    states.push(`${snapshot.state} ${snapshot.value}`);
-  });
-  for (const { name } of own.members) own.pause(name);
-  await expect.poll(() => value.state, { timeout: 10_000 }).toBe('STALE');
-  expect(value.value).toBe('kept');
-  expect(value.ageMs).toBeGreaterThan(1_000);
-  for (const { name } of own.members) own.resume(name);
-  await expect.poll(() => value.state, { timeout: 10_000 }).toBe('LIVE');
-  expect(new Set(states)).toEqual(new Set(['LIVE kept', 'STALE kept']));
-}, 30_000);
 
 test('is not known before a member has answered: ready() says so in time', async () => {
   const own = await startTestCluster({ members: 1 });

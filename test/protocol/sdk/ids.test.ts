@@ -2,9 +2,9 @@
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { type Client, ids } from '../../../src/client/index.js';
 import { createIds, type IdsHost } from '../../../src/client/recipes/ids.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { errorWith } from '../../support/errors.js';
 import { PATIENCE_MS } from '../../support/patience.js';
+import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
 
 let cluster: TestCluster;
 let client: Client;
@@ -32,7 +32,7 @@ function processAt(startMs = 0) {
   return {
     host,
     /** Without its timers: it stands still. */
-    sleep: (ms: number) => {
+    stall: (ms: number) => {
       nowMs += ms;
     },
     pass: (ms: number) => {
@@ -68,7 +68,7 @@ test('who stood still for longer than he had time in advance makes no more until
   const still = processAt();
   const maker = await createIds(still.host, 'still');
   maker.next();
-  still.sleep(61_000);
+  still.stall(61_000);
   expect(() => maker.next()).toThrow(errorWith('UNAVAILABLE'));
   await maker.close();
 });

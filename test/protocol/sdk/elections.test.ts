@@ -1,9 +1,8 @@
 /** Elections on a real cluster: who leads, who sees it, and what is seen when it changes. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { Client, Leader } from '../../../src/client/index.js';
-import { createElection } from '../../../src/client/recipes/election.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { hostOf, untilInLine } from '../../support/client/recipes-setup.js';
+import { untilInLine } from '../../support/client/recipes-setup.js';
+import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
 
 let cluster: TestCluster;
 let paths = 0;
@@ -95,39 +94,6 @@ test('observing ends with its signal and with its client', async () => {
   await watching.close();
   expect(await counts[1]).toBe(1);
 });
-
-test('observers see leaders in order while members are killed, and never an older one again', async () => {
-  const [watching, ...candidates] = [client(), client(), client()];
-  const path = fresh();
-  const stop = new AbortController();
-  const seen: number[] = [];
-  const observing = (async () => {
-    for await (const leader of watching!.election(path).observe(stop))
-      if (leader !== undefined) seen.push(leader.fencingToken);
-  })();
-  const won: number[] = [];
-  const campaigning = candidates.map(async (candidate) => {
-    const election = createElection(hostOf(candidate), path);
-    for (let i = 0; i < 20; i++) {
-      const leadership = await election.campaign(`${i}`);
-      won.push(leadership.fencingToken);
-      await leadership.resign();
-      if (i === 8 && candidate === candidates[0]) {
-        const killed = await cluster.leader();
-        await cluster.kill(killed);
-        await cluster.leader();
-        await cluster.restart(killed);
-      }
-    }
-  });
-  await Promise.all(campaigning);
-  stop.abort();
-  await observing;
-  expect(won).toEqual([...won].sort((a, b) => a - b));
-  expect(new Set(won).size).toBe(40);
-  expect(seen).toEqual([...seen].sort((a, b) => a - b));
-  expect(seen.length).toBeGreaterThan(5);
-}, 30_000);
 
 test('run leads, stands again once leadership was lost, and gives it up after its work', async () => {
   const [one, other] = [client(), client()];

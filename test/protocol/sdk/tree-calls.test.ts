@@ -1,9 +1,9 @@
 /** Calls on nodes beyond the plain ones: access lists, subtrees, guards, roots, against members here. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client, WatchEvent } from '../../../src/client/index.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { READ } from '../../../src/types/node.js';
 import { until } from '../../support/drill.js';
+import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
 
 let cluster: TestCluster;
 let client: Client;
@@ -198,14 +198,3 @@ describe('a root', () => {
     await expect(inside.get('/../else')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   });
 });
-
-test('more instances than a page holds are all listed, in the order of joining', async () => {
-  const total = 1_050;
-  const ids = Array.from({ length: total }, (_, i) => `i${i}`);
-  const taken = await Promise.all(
-    ids.map((id) => client.register('many', { port: 1, address: '10.0.0.1' }, { id })),
-  );
-  const { instances, revision } = await client.instances('many');
-  expect(instances.map(({ id }) => id)).toEqual(ids);
-  expect(revision).toBeGreaterThanOrEqual(taken.at(-1)!.revision);
-}, 30_000);

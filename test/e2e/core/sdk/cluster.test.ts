@@ -6,10 +6,10 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import type { Client, RollEvent } from '../../../src/client/index.js';
-import { connect } from '../../../src/client/index.js';
-import { TestCluster, type TestMember } from '../../support/cluster.js';
-import { errorWith } from '../../support/errors.js';
+import type { Client, RollEvent } from '../../../../src/client/index.js';
+import { connect } from '../../../../src/client/index.js';
+import { TestCluster, type TestMember } from '../../../support/cluster.js';
+import { errorWith } from '../../../support/errors.js';
 
 let cluster: TestCluster;
 const ends: (() => Promise<void>)[] = [];

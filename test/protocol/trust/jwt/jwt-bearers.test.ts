@@ -1,16 +1,17 @@
 /** JWTs of a real issuer: which name somebody, why others do not, and what happens when its keys change or it is gone. */
 import { createPublicKey } from 'node:crypto';
 import { SignJWT, UnsecuredJWT } from 'jose';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { JwtBearers } from '../../../../src/trust/jwt/jwt-bearers.js';
 import type { IssuerRule } from '../../../../src/types/access.js';
-import { JWKS_BYTES_MAX } from '../../../../src/types/limits.js';
+import { JWKS_BYTES_MAX, JWKS_FETCH_MS_MAX } from '../../../../src/types/limits.js';
 import { mentioning } from '../../../support/errors.js';
 import { AUDIENCE, type Claims, TestIssuer } from '../../../support/issuer.js';
 import { redact } from '../../../support/redact.js';
 
 const SECOND = 1_000;
 const MINUTE = 60 * SECOND;
+const START_MS = Date.UTC(2026, 0);
 
 let issuer: TestIssuer;
 let issuers: Map<string, IssuerRule>;
@@ -18,6 +19,20 @@ let bearers: JwtBearers;
 /** Added to both clocks. */
 let passedMs: number;
 let events: unknown[];
+/** The deadline of the latest request for keys. It expires only when a test aborts it. */
+let fetchDeadline: AbortController;
+
+beforeEach(() => {
+  vi.setSystemTime(START_MS);
+  const timeout = vi.spyOn(AbortSignal, 'timeout').mockImplementation(() => {
+    fetchDeadline = new AbortController();
+    return fetchDeadline.signal;
+  });
+  return () => {
+    timeout.mockRestore();
+    vi.useRealTimers();
+  };
+});
 
 beforeEach(async () => {
   issuer = await TestIssuer.start();
@@ -32,8 +47,8 @@ beforeEach(async () => {
       },
     },
     logger: { debug: say, info: say, warn: say, error: say },
-    nowMs: () => performance.now() + passedMs,
-    wallMs: () => Date.now() + passedMs,
+    nowMs: () => START_MS + passedMs,
+    wallMs: () => START_MS + passedMs,
   });
 });
 
@@ -43,7 +58,7 @@ function ruleWith(some: Partial<IssuerRule> = {}): IssuerRule {
   return { kind: 'issuer', issuer: issuer.url, audience: AUDIENCE, keys: '', ...some };
 }
 
-const secondsFromNow = (seconds: number) => Math.floor(Date.now() / 1000) + seconds;
+const secondsFromNow = (seconds: number) => START_MS / SECOND + seconds;
 
 describe('a JWT names its bearer', () => {
   test.each(['RS256', 'PS256', 'ES256', 'EdDSA'])('signed by %s', async (alg) => {
@@ -216,7 +231,7 @@ test('keys are read again when they are old, without anybody waiting', async () 
   await issuer.rotate('second');
   passedMs += 6 * MINUTE;
   expect(bearers.identify(token)).toBe(bearer);
-  await expect.poll(() => bearers.identify(token), { timeout: 5_000 }).not.toBe(bearer);
+  await expect.poll(() => bearers.identify(token)).not.toBe(bearer);
 });
 
 test('an issuer that is gone: known keys stay good, and others are asked for later', async () => {
@@ -238,7 +253,11 @@ test('an issuer that is gone: known keys stay good, and others are asked for lat
 test('an issuer that says nothing is not waited for', async () => {
   issuer.pages['/keys'] = null;
   const token = await issuer.sign();
-  expect(await bearers.identify(token)).toMatchObject({
+  const identified = bearers.identify(token);
+  await expect.poll(() => issuer.asked).toBe(2);
+  expect(AbortSignal.timeout).toHaveBeenLastCalledWith(JWKS_FETCH_MS_MAX);
+  fetchDeadline.abort(new DOMException('deadline exceeded', 'TimeoutError'));
+  expect(await identified).toMatchObject({
     code: 'UNAVAILABLE',
     message: mentioning('3000'),
   });

@@ -18,6 +18,7 @@ import { firstHistory } from '../../../src/types/history.js';
 import { asIndex, asTerm } from '../../../src/types/ids.js';
 import { PEER_TEXT_BYTES_MAX } from '../../../src/types/limits.js';
 import { CLUSTER, memberId, until } from '../../support/contract/transport.js';
+import { PATIENCE_MS } from '../../support/patience.js';
 import { LinkProxy } from '../../support/proxy.js';
 import { helloFrame, RawLink } from '../../support/raw-link.js';
 import { open, proverOf, TlsCluster } from '../../support/transport/support.js';
@@ -57,7 +58,7 @@ describe('a member whose certificate is good for its name alone', () => {
   it('does not answer with the id of another at its address', async () => {
     // What a member of ours would not do: it speaks with whoever wants another.
     const answerAs = async (connection: Socket): Promise<void> => {
-      const talk = new Conversation(connection, 5_000);
+      const talk = new Conversation(connection, PATIENCE_MS);
       await talk.hear();
       const own = { cluster: cluster.name, memberId: memberId('a'), name: 'b', wanted: '' };
       const nonce = new Uint8Array(NONCE_BYTES);

@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { Client } from '../../../src/client/index.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import type { Client } from '../../../../src/client/index.js';
+import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
 
-const TEXT = readFileSync(new URL('../../../docs/locks.md', import.meta.url), 'utf8');
+const TEXT = readFileSync(new URL('../../../../docs/locks.md', import.meta.url), 'utf8');
 const BLOCKS = [...TEXT.matchAll(/^```(js|sql)\n([\s\S]*?)^```$/gm)];
 const [PLAIN, FENCED, FEW, , COUNTER, BY_HAND] = BLOCKS.filter(([, kind]) => kind === 'js').map(
   ([, , s]) => s!,

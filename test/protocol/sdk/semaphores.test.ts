@@ -1,10 +1,9 @@
-/** Goal: never more holders than the limit says, in the order of asking, and nobody waits for a place that is free. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type Client, connect, type Permit } from '../../../src/client/index.js';
-import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import type { Client, Permit } from '../../../src/client/index.js';
 import { lineOf, untilInLine } from '../../support/client/recipes-setup.js';
+import { connect } from '../../support/client.js';
 import { errorWith } from '../../support/errors.js';
+import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
 
 let cluster: TestCluster;
 let clients: Client[];
@@ -42,23 +41,6 @@ test('the first in line hold it, whoever of them leaves makes room, and nobody h
   await held.release();
   expect(order).toEqual(['c', 'd']);
   expect(await lineOf(clients[0]!, '/semaphores/render')).toEqual([]);
-});
-
-test('many who come and go are never more than the limit, and all have a turn', async () => {
-  let [now, most, turns] = [0, 0, 0];
-  const work = async (client: Client) => {
-    for (let i = 0; i < 5; i++)
-      await client.semaphore('/semaphores/busy', { limit: 3 }).run(async ({ signal }) => {
-        most = Math.max(most, ++now);
-        await sleep(5);
-        now--;
-        turns++;
-        expect(signal.aborted).toBe(false);
-      });
-  };
-  await Promise.all([...clients, ...clients].map(work));
-  expect(most).toBeLessThanOrEqual(3);
-  expect([now, turns]).toEqual([0, 40]);
 });
 
 test('two programs that name different limits are told so, and so is one that takes it for a lock', async () => {

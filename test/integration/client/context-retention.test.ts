@@ -1,0 +1,23 @@
+/** The SDK does not retain the async context of a request. Forces garbage collections. */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { expect, test } from 'vitest';
+import { startTestCluster } from '../../../src/testing/index.js';
+import { collect } from '../../support/collect.js';
+
+test('the connection that all share keeps nothing of the request that opened it', async () => {
+  await using cluster = await startTestCluster({ members: 1 });
+  await cluster.connect().create('/n', '0');
+  const storage = new AsyncLocalStorage<object>();
+  const shared = cluster.connect();
+  const opened = await storage.run({ big: true }, async () => {
+    await shared.get('/n');
+    return new WeakRef(storage.getStore()!);
+  });
+  await expect
+    .poll(() => {
+      collect();
+      return opened.deref() === undefined;
+    })
+    .toBe(true);
+  await shared.set('/n', 'x');
+});

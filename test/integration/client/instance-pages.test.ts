@@ -1,0 +1,16 @@
+/** Listing a service whose instances do not fit in one page. */
+import { expect, test } from 'vitest';
+import { startTestCluster } from '../../../src/testing/index.js';
+
+test('more instances than a page holds are all listed, in the order of joining', async () => {
+  await using cluster = await startTestCluster({ members: 1 });
+  const client = cluster.connect();
+  const total = 1_050;
+  const ids = Array.from({ length: total }, (_, i) => `i${i}`);
+  const taken = await Promise.all(
+    ids.map((id) => client.register('many', { port: 1, address: '10.0.0.1' }, { id })),
+  );
+  const { instances, revision } = await client.instances('many');
+  expect(instances.map(({ id }) => id)).toEqual(ids);
+  expect(revision).toBeGreaterThanOrEqual(taken.at(-1)!.revision);
+}, 30_000);

@@ -1,0 +1,24 @@
+/** A semaphore enforces its limit under contention. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, test } from 'vitest';
+import type { Client } from '../../../src/client/index.js';
+import { startTestCluster } from '../../../src/testing/index.js';
+
+test('many who come and go are never more than the limit, and all have a turn', async () => {
+  await using cluster = await startTestCluster();
+  const clients = Array.from({ length: 4 }, () => cluster.connect());
+  let [now, most, turns] = [0, 0, 0];
+  const work = async (client: Client) => {
+    for (let i = 0; i < 5; i++)
+      await client.semaphore('/semaphores/busy', { limit: 3 }).run(async ({ signal }) => {
+        most = Math.max(most, ++now);
+        await sleep(5);
+        now--;
+        turns++;
+        expect(signal.aborted).toBe(false);
+      });
+  };
+  await Promise.all([...clients, ...clients].map(work));
+  expect(most).toBeLessThanOrEqual(3);
+  expect([now, turns]).toEqual([0, 40]);
+});

@@ -1,0 +1,22 @@
+/** A watched value while the cluster has no quorum. */
+import { expect, onTestFinished, test } from 'vitest';
+import { startTestCluster } from '../../../src/testing/index.js';
+
+test('is STALE with its age while no quorum stands, never empty, and LIVE again after', async () => {
+  const own = await startTestCluster();
+  onTestFinished(() => own.close());
+  const near = own.connect();
+  await near.put('/config/x', 'kept');
+  await using value = await near.value('/config/x').ready();
+  const states: string[] = [];
+  using _listening = value.subscribe((snapshot) => {
+    states.push(`${snapshot.state} ${snapshot.value}`);
+  });
+  for (const { name } of own.members) own.pause(name);
+  await expect.poll(() => value.state, { timeout: 10_000 }).toBe('STALE');
+  expect(value.value).toBe('kept');
+  expect(value.ageMs).toBeGreaterThan(1_000);
+  for (const { name } of own.members) own.resume(name);
+  await expect.poll(() => value.state, { timeout: 10_000 }).toBe('LIVE');
+  expect(new Set(states)).toEqual(new Set(['LIVE kept', 'STALE kept']));
+}, 30_000);

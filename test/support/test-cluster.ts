@@ -1,0 +1,15 @@
+/** In-process clusters for the tests of `npm test`. */
+import * as testing from '../../src/testing/index.js';
+import { PATIENCE_MS } from './patience.js';
+
+export type { TestCluster } from '../../src/testing/index.js';
+
+/** Starts a test cluster whose clients have the generous default deadline of ./client.ts. */
+export async function startTestCluster(
+  options: testing.TestClusterOptions = {},
+): Promise<testing.TestCluster> {
+  const cluster = await testing.startTestCluster(options);
+  const connect = cluster.connect.bind(cluster);
+  cluster.connect = (given) => connect({ timeoutMs: PATIENCE_MS, ...given });
+  return cluster;
+}
