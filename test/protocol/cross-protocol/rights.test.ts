@@ -25,7 +25,7 @@ const clients = new Map<Grant, Client>();
 
 beforeAll(async () => {
   cluster = await startTestCluster({ members: 1, zookeeper: true });
-  const founder = cluster.connect();
+  const founder = cluster.connect({ timeoutMs: PATIENCE_MS });
   const { access } = founder.admin;
   const token = await access.createToken('other', { roles: ['admin'] });
   other = cluster.connect({ token, timeoutMs: PATIENCE_MS });
@@ -34,12 +34,13 @@ beforeAll(async () => {
   );
   await makeNodes();
   await other.admin.access.setMode('enforce');
-}, 60_000);
+});
 afterAll(() => cluster.close());
 
 async function clientWith(grant: Grant, { admin: { access } }: Client): Promise<Client> {
   // Sent away each time, he would wait longer and longer before he comes again.
-  if (grant === 'stranger') return cluster.connect({ retry: { initialMs: 5, maxMs: 5 } });
+  if (grant === 'stranger')
+    return cluster.connect({ retry: { initialMs: 5, maxMs: 5 }, timeoutMs: PATIENCE_MS });
   const name = nameOf(grant);
   if (!BUILT_IN.includes(grant)) await access.setRole(name, [grant]);
   const hash = createHash('sha1').update(`${name}:secret`).digest('base64');

@@ -3,13 +3,13 @@
  * one member with all doors.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
 import { openConsulDoor } from '../../../src/doors/consul/server.js';
 import { openDnsDoor } from '../../../src/doors/dns/server.js';
 import { openEurekaDoor } from '../../../src/doors/eureka/server.js';
 import { openHttpDoor } from '../../../src/doors/http/server.js';
 import { openZooKeeperDoor } from '../../../src/doors/zookeeper/server.js';
 import { fieldsOf, isInShare } from '../../../src/roll/split.js';
+import { connect } from '../../support/client.js';
 import { askAt } from '../../support/doors/dns/ask.js';
 import { Harness } from '../../support/doors/grpc/harness.js';
 import {

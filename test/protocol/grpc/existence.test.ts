@@ -44,7 +44,7 @@ beforeAll(async () => {
   await setRule({ kind: 'role', name: 'elsewhere', grants });
   await setRule({ kind: 'token', name: 'shop', roles: ['elsewhere'], hash });
   await setRule({ kind: 'mode', mode: 'enforce' }, bearing(THERE));
-}, 30_000);
+});
 afterAll(() => harness.stop());
 
 type Asked = (name: string) => object;

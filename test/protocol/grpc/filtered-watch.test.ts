@@ -1,8 +1,8 @@
 /** Goal: a view with a filter costs what its own instances cost, and misses none of them. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { connect } from '../../../src/client/index.js';
 import type { StreamItem } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
+import { connect } from '../../support/client.js';
 import { eventually, Harness } from '../../support/doors/grpc/harness.js';
 
 let harness: Harness;

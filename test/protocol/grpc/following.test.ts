@@ -144,11 +144,11 @@ describe('Catalog.Hold', () => {
       graceMs: 250,
     });
     await hold.next();
-    await new Promise((resolve) => setTimeout(resolve, 3_500));
+    await harness.time.advance(3_500);
     const { instances } = await harness.call(Catalog.Instances, { service: 'h2' });
     expect(instances).toHaveLength(1);
     hold.cancel();
-  }, 10_000);
+  });
 
   it('says REPLACED and ends when another registration takes the id', async () => {
     const request = { service: 'h3', id: 'same', address: '10.0.0.1', port: 1 };

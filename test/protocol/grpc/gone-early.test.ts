@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { type ClientHttp2Session, connect, constants } from 'node:http2';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { codec } from '../../../src/rpc/definitions.js';
-import { eventually, Harness } from '../../support/doors/grpc/harness.js';
+import { Harness } from '../../support/doors/grpc/harness.js';
 
 let harness: Harness;
 let session: ClientHttp2Session;
@@ -53,8 +53,14 @@ const standing = () => {
   return { watches, sessions };
 };
 
-/** Long enough for anything that was begun to stand. */
-const settled = () => new Promise((resolve) => setTimeout(resolve, 200));
+/** A write on the same connection is applied after whatever the earlier calls have started. */
+async function settled(): Promise<void> {
+  const write = begin('/rollcall.v1.Tree/Create');
+  write.end(framed(codec('CreateRequest').encode({ path: '/barrier-', sequential: true })));
+  const [trailers] = await once(write, 'trailers');
+  expect(trailers).toMatchObject({ 'grpc-status': '0' });
+  await harness.time.advance(200);
+}
 
 test.each(CALLS)('%s whose deadline is over before its request is whole', async (path, body) => {
   const call = begin(path, { 'grpc-timeout': '20m' });
@@ -74,5 +80,5 @@ test.each(CALLS)('%s that is reset with its request', async (path, body) => {
     else setImmediate(() => call.close(constants.NGHTTP2_CANCEL));
   }
   await settled();
-  await eventually(() => standing().watches === 0 && standing().sessions === 0);
+  await harness.advanceUntil(() => standing().watches === 0 && standing().sessions === 0);
 });

@@ -6,7 +6,6 @@ import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { codec, services } from '../../../src/rpc/definitions.js';
 import { Harness } from '../../support/doors/grpc/harness.js';
-import { until } from '../../support/drill.js';
 
 const { Catalog, Sessions } = services;
 const DRAINING = 3;
@@ -28,9 +27,10 @@ async function instancesOf(service: string) {
   return (await harness.call(Catalog.Instances, { service })).instances;
 }
 
-function departure(service: string) {
+async function departure(service: string) {
   const look = async () => (await harness.call(Catalog.Departures, { service })).departures[0];
-  return until(look, `it left ${service}`);
+  await harness.advanceUntil(async () => (await look()) !== undefined);
+  return look();
 }
 
 test('leaves the roll with its call when that is cancelled', async () => {
@@ -65,7 +65,8 @@ test('keeps its grace when the connection is lost', async () => {
 });
 
 test('leaves with the deadline that its call had', async () => {
-  const socket = await holdRaw('late', { 'grpc-timeout': '1S' });
+  const socket = await holdRaw('late', { 'grpc-timeout': '30S' });
+  await harness.time.advance(30_000);
   expect(await departure('late')).toMatchObject({ reason: 'closed' });
   socket.destroy();
 });

@@ -13,7 +13,7 @@ let secrets = 0;
 const newSecret = () => Buffer.alloc(16, ++secrets);
 
 async function open(talk: Talk, graceMs = 0, secret = newSecret()) {
-  talk.send({ operations: [{ id: 1, open: { secret, timeoutMs: 10_000, graceMs } }] });
+  talk.send({ operations: [{ id: 1, open: { secret, timeoutMs: 60_000, graceMs } }] });
   return (await talk.response(1)).open!;
 }
 
@@ -170,15 +170,16 @@ describe('a session stream', () => {
     await talk.response(50);
     const exists = async () =>
       (await harness.call(services.Tree.Get, { path: '/s6' })).node !== undefined;
-    await new Promise((resolve) => setTimeout(resolve, 600));
+    await harness.time.advance(600);
     expect(await exists()).toBe(true);
-    const closedAt = performance.now();
+    const closedAt = harness.time.nowMs();
     talk.cancel();
     client.close();
-    let isThere = true;
-    while (isThere) isThere = await exists();
-    expect(performance.now() - closedAt).toBeGreaterThan(200);
-    expect(performance.now() - closedAt).toBeLessThan(5_000);
+    for (let advancedMs = 0; await exists(); advancedMs += 50) {
+      expect(advancedMs).toBeLessThan(5_000);
+      await harness.time.advance(50);
+    }
+    expect(harness.time.nowMs() - closedAt).toBeGreaterThan(200);
   });
 
   it('ends watches on request', async () => {

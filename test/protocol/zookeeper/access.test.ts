@@ -6,6 +6,7 @@ import { startTestCluster, type TestCluster } from '../../../src/testing/index.j
 import { FAILURES_FREE } from '../../../src/trust/patience.js';
 import { STRANGER_FRAME_BYTES_MAX } from '../../../src/types/limits.js';
 import { auth, create, exists, get, Talk } from '../../support/doors/zookeeper/talk.js';
+import { PATIENCE_MS } from '../../support/patience.js';
 
 const hash = (user: string) => createHash('sha1').update(`${user}:secret`).digest('base64');
 
@@ -16,7 +17,7 @@ let token: string;
 beforeAll(async () => {
   cluster = await startTestCluster({ zookeeper: true, members: 1 });
   address = cluster.members[0]!.zookeeper!;
-  const client = cluster.connect();
+  const client = cluster.connect({ timeoutMs: PATIENCE_MS });
   const { admin } = client;
   await client.create('/config', 'x');
   await client.create('/services', '');
@@ -25,7 +26,7 @@ beforeAll(async () => {
   token = await admin.access.createToken('root', { roles: ['admin'] });
   // Whoever has no role is sent away once; he may come again, and say who he is.
   const stranger = await Talk.begin(address);
-  await cluster.connect({ token }).admin.access.setMode('enforce');
+  await cluster.connect({ token, timeoutMs: PATIENCE_MS }).admin.access.setMode('enforce');
   await stranger.ended();
 });
 afterAll(() => cluster.close());
@@ -66,7 +67,7 @@ it('words that tell of others are for operators; whether it lives is for anybody
 });
 
 it('of a stranger who comes and goes no session is left, and of others it is', async () => {
-  const { admin } = cluster.connect({ token });
+  const { admin } = cluster.connect({ token, timeoutMs: PATIENCE_MS });
   const open = async (): Promise<number[]> => {
     const found = [];
     for await (const { id } of admin.sessions()) found.push(id);
@@ -84,7 +85,7 @@ it('of a stranger who comes and goes no session is left, and of others it is', a
 });
 
 it('who has no role when rules begin to be enforced loses his session, and who has one keeps it without a word', async () => {
-  const { admin } = cluster.connect({ token });
+  const { admin } = cluster.connect({ token, timeoutMs: PATIENCE_MS });
   await admin.access.setMode('open');
   const [nobody, ann] = [await Talk.begin(address), await Talk.begin(address)];
   expect((await ann.do(...auth('digest', 'ann:secret'))).code).toBe(code.OK);

@@ -9,6 +9,7 @@ import * as op from '../../../src/doors/zookeeper/jute/opcodes.js';
 import type { JuteReader } from '../../../src/doors/zookeeper/jute/reader.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import * as ask from '../../support/doors/zookeeper/talk.js';
+import { PATIENCE_MS } from '../../support/patience.js';
 
 /** Of the same length, which is a multiple of four. */
 const THERE = '/vault-a';
@@ -20,7 +21,7 @@ let address: string;
 beforeAll(async () => {
   cluster = await startTestCluster({ zookeeper: true, members: 1 });
   address = cluster.members[0]!.zookeeper!;
-  const client = cluster.connect();
+  const client = cluster.connect({ timeoutMs: PATIENCE_MS });
   await client.create(THERE, 'x');
   await client.create(`${THERE}/below`, 'x');
   await client.create('/inbox', 'x');
@@ -30,7 +31,7 @@ beforeAll(async () => {
   const token = await access.createToken('root', { roles: ['admin'] });
   // Whoever has no role is sent away once; he may come again.
   const stranger = await ask.Talk.begin(address);
-  await cluster.connect({ token }).admin.access.setMode('enforce');
+  await cluster.connect({ token, timeoutMs: PATIENCE_MS }).admin.access.setMode('enforce');
   await stranger.ended();
 });
 afterAll(() => cluster.close());

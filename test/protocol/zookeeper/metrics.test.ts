@@ -7,9 +7,11 @@ import { openZooKeeperDoor } from '../../../src/doors/zookeeper/server.js';
 import { startMember } from '../../../src/server/main.js';
 import { eventually, SILENT } from '../../support/doors/grpc/harness.js';
 import { children, create, exists, get, set, Talk } from '../../support/doors/zookeeper/talk.js';
+import { FastForwardClock } from '../../support/fast-forward-clock.js';
 
 it('requests by type and result, connections and watches', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'rollcall-zookeeper-'));
+  const time = new FastForwardClock();
   const member = await startMember({
     name: 'a',
     dataDir,
@@ -18,13 +20,14 @@ it('requests by type and result, connections and watches', async () => {
     clientAddress: '127.0.0.1:2',
     httpAddress: '127.0.0.1:3',
     logger: SILENT,
+    time,
     doors: [{ listen: '127.0.0.1:0', open: openZooKeeperDoor }],
   });
   onTestFinished(async () => {
-    await member.close();
+    await time.advanceUntil(member.close());
     rmSync(dataDir, { recursive: true });
   });
-  await eventually(() => member.service.status().hasQuorum);
+  await time.advanceUntil(eventually(() => member.service.status().hasQuorum));
   const { address } = member.doors[0]!;
   const talk = await Talk.begin(address);
   for (const request of [create('/a'), get('/a', true), children('/a', true), exists('/b', true)])

@@ -5,6 +5,7 @@ import type { Client } from '../../../src/client/index.js';
 import { NO_AUTH, NO_NODE, OK } from '../../../src/doors/zookeeper/jute/codes.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { auth, create, exists, type Heard, Talk } from '../../support/doors/zookeeper/talk.js';
+import { PATIENCE_MS } from '../../support/patience.js';
 
 const AT = { address: '10.0.0.1', port: 80 };
 const EPHEMERAL = 1;
@@ -14,9 +15,9 @@ let talk: Talk;
 let ann: Client;
 beforeAll(async () => {
   cluster = await startTestCluster({ zookeeper: true, members: 1 });
-  const { access } = cluster.connect().admin;
+  const { access } = cluster.connect({ timeoutMs: PATIENCE_MS }).admin;
   const token = await access.createToken('ann', { roles: ['admin'] });
-  ann = cluster.connect({ token });
+  ann = cluster.connect({ token, timeoutMs: PATIENCE_MS });
   for (const service of ['web-pay', 'db']) await ann.register(service, AT, { id: 'a' });
   await access.setRole('web', ['register web-*']);
   const hash = createHash('sha1').update('web:secret').digest('base64');

@@ -39,12 +39,7 @@ afterAll(() => cluster.close());
 const begin = (): Promise<Talk> => Talk.begin(cluster.zookeeper);
 
 /** All in one write. */
-async function answers(requests: readonly Request[], by = talk): Promise<Heard[]> {
-  by.ask(...requests);
-  const heard: Heard[] = [];
-  while (heard.length < requests.length) heard.push(await by.hear());
-  return heard;
-}
+const answers = (requests: readonly Request[], by = talk) => by.pipeline(requests);
 
 async function codes(requests: readonly Request[], by = talk): Promise<number[]> {
   return (await answers(requests, by)).map((heard) => heard.code);
@@ -208,26 +203,6 @@ it('an operation that there is not is refused, and ends the connection', async (
   expect(await codes([[4711]], stranger)).toEqual([code.UNIMPLEMENTED]);
   await stranger.ended();
 });
-
-it('all children are answered, however many, in their place among the answers', async () => {
-  const names = Array.from({ length: 60_000 }, (_, i) => `log-${String(i).padStart(10, '0')}`);
-  for (let i = 0; i < names.length; i += 1_000) {
-    const some = names.slice(i, i + 1_000).map((name) => create(`${root}/${name}`));
-    await talk.do(...transaction(...some));
-  }
-  const list = children(root);
-  const heard = await answers([get(root), list, create(`${root}/new`), exists(root), list, list]);
-  expect(heard.map(({ code }) => code)).toEqual([0, 0, 0, 0, 0, 0]);
-  const [before, after, again] = [1, 4, 5].map((i) => {
-    const { body } = heard[i]!;
-    const found = Array.from({ length: body.int() }, () => body.text());
-    expect([body.isSpoiled, body.remaining]).toEqual([false, 0]);
-    return found;
-  });
-  expect(before).toEqual(names);
-  expect(after).toEqual([...names, 'new']);
-  expect(again).toEqual(after);
-}, 60_000);
 
 it('the nodes that clients look for are there', async () => {
   const [top, config] = await answers([children('/zookeeper'), get('/zookeeper/config')]);

@@ -2,17 +2,10 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { NO_NODE, OK } from '../../../src/doors/zookeeper/jute/codes.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import {
-  CLOSE,
-  create,
-  exists,
-  PING,
-  setWatches,
-  Talk,
-} from '../../support/doors/zookeeper/talk.js';
+import { ENDED, reaches } from '../../support/doors/zookeeper/sessions.js';
+import { CLOSE, create, exists, setWatches, Talk } from '../../support/doors/zookeeper/talk.js';
 
 const EPHEMERAL = 1;
-const ENDED = { timeoutMs: 0, session: 0, password: new Uint8Array(16) };
 
 let cluster: TestCluster;
 let first: string;
@@ -22,14 +15,6 @@ beforeAll(async () => {
   [first, second] = cluster.members.map(({ zookeeper }) => zookeeper) as [string, string];
 });
 afterAll(() => cluster.close());
-
-async function reaches(address: string, path: string): Promise<number> {
-  const other = await Talk.begin(address);
-  await other.do(9, (writer) => writer.text(path));
-  const { code } = await other.do(...exists(path));
-  other.close();
-  return code;
-}
 
 it('a session has an id, a password, and a timeout within the bounds', async () => {
   const talk = await Talk.begin(first, { timeoutMs: 3_333 });
@@ -107,26 +92,4 @@ it('a session whose client has seen what never was here is over, and its nodes a
   expect(again.welcome).toMatchObject(ENDED);
   await again.ended();
   expect(await reaches(first, '/misled')).toBe(NO_NODE);
-});
-
-it('a client that pings stays; one that falls silent is sent away when its session has ended', async () => {
-  const [lively, silent] = await Promise.all(
-    ['/lively', '/silent'].map(async (path) => {
-      const talk = await Talk.begin(second, { timeoutMs: 2_000 });
-      await talk.do(...create(path, '', EPHEMERAL));
-      return talk;
-    }),
-  );
-  let pongs = 0;
-  while (!silent!.isOver) {
-    const { xid } = await lively!.do(...PING);
-    expect(xid).toBe(-2);
-    pongs++;
-  }
-  expect(pongs).toBeGreaterThan(3);
-  expect(await reaches(first, '/silent')).toBe(NO_NODE);
-  expect(await reaches(first, '/lively')).toBe(OK);
-  const late = await Talk.begin(first, silent!.welcome);
-  expect(late.welcome).toMatchObject(ENDED);
-  lively!.close();
 });

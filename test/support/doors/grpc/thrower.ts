@@ -8,6 +8,7 @@ import { afterAll, afterEach, beforeAll, expect } from 'vitest';
 import type { StreamOperation } from '../../../../src/gen/index.js';
 import { codec, ERROR_TRAILER, services } from '../../../../src/rpc/definitions.js';
 import type { Method, Outgoing } from '../../../../src/rpc/shapes.js';
+import { PATIENCE_MS } from '../../patience.js';
 import { Harness } from './harness.js';
 
 export type Case = readonly [what: string, answer: Promise<string>, want: string];
@@ -58,7 +59,7 @@ class Thrower {
     const metadata = new Metadata();
     for (const [name, value] of Object.entries(headers)) metadata.set(name, value);
     const { client } = this.harness;
-    const deadline = Date.now() + 5_000;
+    const deadline = Date.now() + PATIENCE_MS;
     return new Promise((resolve) => {
       const answered = (error: ServiceError | null) => resolve(nameOf(error));
       if (!responseStream) {

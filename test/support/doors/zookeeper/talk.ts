@@ -6,9 +6,9 @@ import { connect, type Socket } from 'node:net';
 import * as op from '../../../../src/doors/zookeeper/jute/opcodes.js';
 import { JuteReader } from '../../../../src/doors/zookeeper/jute/reader.js';
 import { JuteWriter } from '../../../../src/doors/zookeeper/jute/writer.js';
+import { PATIENCE_MS } from '../../patience.js';
 
 const OPEN_ACL = { permissions: 31, scheme: 'world', id: 'anyone' };
-const PATIENCE_MS = 10_000;
 
 export interface Greeting {
   readonly session?: number;
@@ -130,6 +130,14 @@ export class Talk {
   async do(...request: Request): Promise<Heard> {
     this.ask(request);
     return this.hear();
+  }
+
+  /** Sends the requests in one write and returns as many frames. */
+  async pipeline(requests: readonly Request[]): Promise<Heard[]> {
+    this.ask(...requests);
+    const frames: Heard[] = [];
+    while (frames.length < requests.length) frames.push(await this.hear());
+    return frames;
   }
 
   async hear(): Promise<Heard> {

@@ -1,7 +1,7 @@
 /** Goal: the audit can be read to its beginning with the message size that gRPC clients take by default. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { services } from '../../../src/rpc/definitions.js';
-import { Harness } from '../../support/doors/grpc/harness.js';
+import { services } from '../../../../src/rpc/definitions.js';
+import { Harness } from '../../../support/doors/grpc/harness.js';
 
 let harness: Harness;
 beforeAll(async () => {
