@@ -16,6 +16,7 @@ import { TRANSACTION_OPERATIONS_MAX } from '../../../src/types/limits.js';
 import { FIRST_VERSION, KNOWN_VERSION } from '../../../src/types/version.js';
 import { anyBody } from '../../support/codec/command-arbitraries.js';
 import { mentioning } from '../../support/errors.js';
+import { propertyRuns } from '../../support/property-runs.js';
 import { entryBytes, versionOf } from '../../support/tree/driver.js';
 
 const count = fc.oneof(fc.nat(), fc.maxSafeNat());
@@ -116,7 +117,7 @@ describe('a command', () => {
         const decoded = decodeCommand(bytes);
         if (decoded !== undefined) expect(validateBody(decoded.body)).toBeUndefined();
       }),
-      { numRuns: 300 },
+      { numRuns: propertyRuns(300) },
     );
   });
 });

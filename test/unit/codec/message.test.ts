@@ -4,6 +4,7 @@ import { ByteWriter } from '../../../src/codec/cursor.js';
 import { decodeMessage, encodeMessage } from '../../../src/codec/peer.js';
 import type { RaftMessage } from '../../../src/types/message.js';
 import { anyMessage } from '../../support/codec/arbitraries.js';
+import { propertyRuns } from '../../support/property-runs.js';
 
 function bytesOf(message: RaftMessage): Uint8Array {
   const writer = new ByteWriter();
@@ -17,7 +18,7 @@ describe('a raft message as bytes', () => {
       fc.property(anyMessage(), (message) => {
         expect(decodeMessage(bytesOf(message))).toEqual(message);
       }),
-      { numRuns: 500 },
+      { numRuns: propertyRuns(500) },
     );
   });
 
@@ -39,7 +40,7 @@ describe('a raft message as bytes', () => {
         const decoded = decodeMessage(bytes);
         if (decoded !== undefined) expect(bytesOf(decoded)).toEqual(bytes);
       }),
-      { numRuns: 500 },
+      { numRuns: propertyRuns(500) },
     );
   });
 
@@ -48,7 +49,7 @@ describe('a raft message as bytes', () => {
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         decodeMessage(bytes);
       }),
-      { numRuns: 1000 },
+      { numRuns: propertyRuns(1000) },
     );
   });
 });

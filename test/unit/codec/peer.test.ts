@@ -19,6 +19,7 @@ import {
   anyPeerMessage,
   encodePeerMessages,
 } from '../../support/codec/peer-arbitraries.js';
+import { propertyRuns } from '../../support/property-runs.js';
 
 describe('peer messages', () => {
   it('come back as they went, many in one payload', () => {
@@ -54,7 +55,7 @@ describe('peer messages', () => {
         decodePeerMessages(bytes);
         decodeHello(bytes);
       }),
-      { numRuns: 2_000 },
+      { numRuns: propertyRuns(2_000) },
     );
     fc.assert(
       fc.property(anyPeerMessage(), fc.nat(), fc.nat(255), (message, at, byte) => {
@@ -62,7 +63,7 @@ describe('peer messages', () => {
         bytes[at % bytes.length] = byte;
         decodePeerMessages(bytes);
       }),
-      { numRuns: 500 },
+      { numRuns: propertyRuns(500) },
     );
   });
 

@@ -6,6 +6,7 @@ import { asMemberId, asRevision, asSessionId } from '../../../src/types/ids.js';
 import { comparePaths, isWithin } from '../../../src/types/path.js';
 import { anyPath } from '../../support/codec/command-arbitraries.js';
 import { anyRow, encodedRow, nodeRow } from '../../support/codec/row-arbitraries.js';
+import { propertyRuns } from '../../support/property-runs.js';
 
 describe('a row', () => {
   it('comes back equal', () => {
@@ -54,7 +55,7 @@ describe('what ties a node to others', () => {
         for (const one of bad)
           expect(decodeNodeTies({ key, value: one })).toEqual(tiesOf({ key, value: one }));
       }),
-      { numRuns: 500 },
+      { numRuns: propertyRuns(500) },
     );
   });
 });

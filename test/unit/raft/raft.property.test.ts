@@ -8,6 +8,7 @@ import { describe, expect, it } from 'vitest';
 import { describeConfiguration } from '../../../src/raft/describe.js';
 import type { RaftMessage } from '../../../src/types/message.js';
 import type { Random } from '../../../src/types/ports.js';
+import { propertyRuns } from '../../support/property-runs.js';
 import { batchOf, configurationOf } from '../../support/raft/entries.js';
 import { Cluster } from './support/cluster.js';
 
@@ -181,15 +182,11 @@ function walk(size: number, seed: number): void {
 }
 
 describe('whatever the order, loss, crash or slow disk', () => {
-  it.each([3, 5])(
-    '%d members never disagree, and agree once healed',
-    (size) => {
-      const anySeed = fc.integer({ min: 1, max: 2 ** 30 });
-      fc.assert(
-        fc.property(anySeed, (seed) => walk(size, seed)),
-        { numRuns: 40 },
-      );
-    },
-    60_000,
-  );
+  it.each([3, 5])('%d members never disagree, and agree once healed', (size) => {
+    const anySeed = fc.integer({ min: 1, max: 2 ** 30 });
+    fc.assert(
+      fc.property(anySeed, (seed) => walk(size, seed)),
+      { numRuns: propertyRuns(40) },
+    );
+  });
 });

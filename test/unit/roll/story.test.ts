@@ -21,6 +21,7 @@ import type { Instance, InstanceFilter } from '../../../src/types/instance.js';
 import { parentPath } from '../../../src/types/path.js';
 import { FeedReader } from '../../support/feed-reader.js';
 import { spec } from '../../support/instance.js';
+import { propertyRuns } from '../../support/property-runs.js';
 import { create, Driver, remove } from '../../support/tree/driver.js';
 
 const SERVICE = 'web';
@@ -197,7 +198,7 @@ it.each(FILTERS)('everybody is told the same story, with the filter %j', async (
       expect([...slow!.roll.values()].sort()).toEqual(end);
       expect(await heardByCommands(sdk.events)).toEqual({ story: sdk.story, end });
     }),
-    { numRuns: 300 },
+    { numRuns: propertyRuns(300) },
   );
 });
 
@@ -236,6 +237,6 @@ it('who goes on from a revision is told the rest of the story', () => {
       if (page !== 'compacted') for (const batch of page.batches) late.give(eventsOf(batch));
       expect(late.story).toEqual(sdk.story.filter(isAfter(revision)));
     }),
-    { numRuns: 300 },
+    { numRuns: propertyRuns(300) },
   );
 });

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { Messages } from '../../../src/gen/index.js';
 import { codec, schema } from '../../../src/rpc/definitions.js';
 import { typesOf } from '../../../src/rpc/schema.js';
+import { propertyRuns } from '../../support/property-runs.js';
 
 const NAMES = typesOf(schema().root).map((type) => type.name as keyof Messages);
 
@@ -18,7 +19,7 @@ describe('decoding hostile bytes', () => {
           expect(outcome(name, joined.subarray(0, bytes.length))).toEqual(outcome(name, bytes));
         },
       ),
-      { numRuns: 3000 },
+      { numRuns: propertyRuns(3000) },
     );
   });
 

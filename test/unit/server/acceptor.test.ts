@@ -14,7 +14,7 @@ function forward(first: number, count: number, boot = 1): Forward {
 }
 
 class Setting {
-  readonly taken: number[] = [];
+  readonly batches: Uint8Array[] = [];
   applied = { boot: 1, number: 0 };
   isFull = false;
   offered = 0;
@@ -29,13 +29,17 @@ class Setting {
     return setting;
   }
 
+  get taken(): number[] {
+    return this.batches.flatMap((bytes) => [...bytes]);
+  }
+
   accept(one: Forward) {
     return this.acceptor.accept(OTHER, one);
   }
 
   #propose(batch: EntryBatch): boolean {
     this.offered++;
-    if (!this.isFull) for (const byte of batch.bytes) this.taken.push(byte);
+    if (!this.isFull) this.batches.push(batch.bytes.slice());
     return !this.isFull;
   }
 }
@@ -168,7 +172,7 @@ describe('before the leader is ready', () => {
     const setting = Setting.open();
     setting.accept(forward(1, 5));
     setting.acceptor.close();
-    setting.taken.length = 0;
+    setting.batches.length = 0;
     setting.applied = { boot: 1, number: 2 };
     setting.acceptor.open();
     setting.accept(forward(1, 5));

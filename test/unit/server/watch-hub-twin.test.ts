@@ -5,6 +5,7 @@ import type { Delivery, WatchScope } from '../../../src/server/service.js';
 import type { CommandBody } from '../../../src/types/command.js';
 import type { TreeEvent } from '../../../src/types/event.js';
 import { isWithin, parentPath } from '../../../src/types/path.js';
+import { propertyRuns } from '../../support/property-runs.js';
 import { create, remove, set } from '../../support/tree/driver.js';
 import { type EventsDelivery, Setting } from './watch-setting.js';
 
@@ -114,7 +115,7 @@ describe('whatever is changed, blocked, drained and started anew in whatever ord
           expect(readers[i]!.connection.laggingCount).toBe(0);
         }
       }),
-      { numRuns: 300 },
+      { numRuns: propertyRuns(300) },
     );
   });
 });

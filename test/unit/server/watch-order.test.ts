@@ -6,6 +6,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Delivery } from '../../../src/server/service.js';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/types/limits.js';
+import { propertyRuns } from '../../support/property-runs.js';
 import { bytes, create, remove, set } from '../../support/tree/driver.js';
 import { Solo, shortly } from './support.js';
 import { Setting } from './watch-setting.js';
@@ -118,7 +119,7 @@ describe('the watches of one connection, whatever is changed, blocked and draine
             setting.driver.tree.get(path)!.stat.modifyRevision,
           );
       }),
-      { numRuns: 300 },
+      { numRuns: propertyRuns(300) },
     );
   });
 });

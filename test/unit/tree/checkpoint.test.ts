@@ -13,6 +13,7 @@ import { TEXT_BYTES_MAX } from '../../../src/types/limits.js';
 import { rootOf } from '../../../src/types/namespace.js';
 import { NULL_DATA } from '../../../src/types/node.js';
 import { eventWith } from '../../support/event-with.js';
+import { propertyRuns } from '../../support/property-runs.js';
 import {
   create,
   Driver,
@@ -99,7 +100,7 @@ describe('a loaded tree', () => {
         expect(loaded.tree.digest()).toBe(saved.tree.digest());
         loaded.tree.checkTree();
       }),
-      { numRuns: 150 },
+      { numRuns: propertyRuns(150) },
     );
   });
 
@@ -126,7 +127,7 @@ describe('a loaded tree', () => {
         expect(store.load(driver.tree.revision).digest()).toBe(driver.tree.digest());
         driver.tree.checkTree();
       }),
-      { numRuns: 150 },
+      { numRuns: propertyRuns(150) },
     );
   });
 

@@ -3,6 +3,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { CommandBody } from '../../../src/types/command.js';
 import { asRevision } from '../../../src/types/ids.js';
+import { propertyRuns } from '../../support/property-runs.js';
 import { Driver } from '../../support/tree/driver.js';
 import { anyScript } from './scripts.js';
 import { Twin } from './twin.js';
@@ -25,7 +26,7 @@ it('answers and holds what the twin does', () => {
       expect(nodesOf(driver)).toEqual(nodesOfTwin(twin));
       expect(sessionsOf(driver)).toEqual(sessionsOfTwin(twin));
     }),
-    { numRuns: 300 },
+    { numRuns: propertyRuns(300) },
   );
 });
 

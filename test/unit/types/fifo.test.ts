@@ -16,12 +16,17 @@ test('a queue gives what an array gives, whatever is done to it', () => {
         queue.push(next);
         slow.push(next++);
       };
+      const drain = () => {
+        for (let i = 0; i < 1_300; i++) {
+          const [actual, expected] = [queue.shift(), slow.shift()];
+          if (actual !== expected) expect.fail(`shifted ${actual}, expected ${expected}`);
+        }
+      };
       for (const one of steps) {
         if (one === 'push') push();
         if (one === 'many') for (let i = 0; i < 1_500; i++) push();
         if (one === 'shift') expect(queue.shift()).toBe(slow.shift());
-        if (one === 'drain')
-          for (let i = 0; i < 1_300; i++) expect(queue.shift()).toBe(slow.shift());
+        if (one === 'drain') drain();
         if (one === 'clear') {
           queue.clear();
           slow = [];

@@ -69,7 +69,7 @@ describe.each(names)('%s', (name) => {
         if (pick !== undefined) pick.load.active++;
       }
     });
-    fc.assert(property, { seed: 7, numRuns: 100 });
+    fc.assert(property, { numRuns: 100 });
   });
 
   test('survives any sequence of changes of the list, and picks from the latest alone', () => {
@@ -89,7 +89,7 @@ describe.each(names)('%s', (name) => {
         for (const { load } of picks) load.active = Math.max(0, load.active - 1);
       }
     });
-    fc.assert(property, { seed: 7, numRuns: 100 });
+    fc.assert(property, { numRuns: 100 });
   });
 
   test('leaves out what is excluded, and picks nothing when everybody is', () => {

@@ -88,7 +88,7 @@ describe.each([
       const fresh = ownersOf(create(terms()).picker(picksOf(sequence.at(-1)!)), keys);
       expect(seen.at(-1)).toEqual(fresh);
     });
-    fc.assert(property, { seed: 11, numRuns: 60 });
+    fc.assert(property, { numRuns: 60 });
   });
 
   test('gives each key of an excluded one to one other', () => {
@@ -130,7 +130,7 @@ describe.each([
         }
       }
     });
-    fc.assert(property, { seed: 13, numRuns: 60 });
+    fc.assert(property, { numRuns: 60 });
   });
 
   test('bounds the load of 1000, though requests under way are not counted at every pick', () => {

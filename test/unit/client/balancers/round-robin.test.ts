@@ -62,7 +62,7 @@ describe('round robin', () => {
         for (const id of ids) if (!list.includes(id)) since.delete(id);
       }
     });
-    fc.assert(property, { seed: 3, numRuns: 300 });
+    fc.assert(property, { numRuns: 300 });
   });
 
   test('is exactly even', () => {

@@ -46,7 +46,7 @@ describe('weighted round robin', () => {
         }
       }
     });
-    fc.assert(property, { seed: 5, numRuns: 60 });
+    fc.assert(property, { numRuns: 60 });
   });
 
   test('begins with different ones in different clients', () => {

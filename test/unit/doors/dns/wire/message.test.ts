@@ -14,6 +14,7 @@ import { HEADER_BYTES, RCODE, TYPE } from '../../../../../src/doors/dns/wire/cod
 import { writeAnswer, writeRefusal } from '../../../../../src/doors/dns/wire/message.js';
 import { type Question, readQuestion } from '../../../../../src/doors/dns/wire/question.js';
 import { type Content, writeReply } from '../../../../../src/doors/dns/wire/reply.js';
+import { propertyRuns } from '../../../../support/property-runs.js';
 
 const LABEL = fc.stringMatching(/^[A-Za-z0-9_=-]{1,63}$/);
 const NAME = fc.array(LABEL, { minLength: 1, maxLength: 8 }).map((labels) => labels.join('.'));
@@ -77,7 +78,7 @@ test('bytes at random are no question, or one that lies within them', () => {
       expect(refusal.length).toBeLessThanOrEqual(message.length + 11);
       expect(refusal.readUInt16BE(0)).toBe(message.readUInt16BE(0));
     }),
-    { numRuns: 5_000 },
+    { numRuns: propertyRuns(5_000) },
   );
 });
 

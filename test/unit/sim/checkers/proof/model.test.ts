@@ -4,6 +4,7 @@ import { expect, it } from 'vitest';
 import type { CommandBody } from '../../../../../src/types/command.js';
 import { judge } from '../../../../sim/checkers/index.js';
 import { Sample } from '../../../../sim/checkers/proof/sample.js';
+import { propertyRuns } from '../../../../support/property-runs.js';
 import { create, set } from '../../../../support/tree/driver.js';
 import { anyScript } from '../../../tree/scripts.js';
 
@@ -14,7 +15,7 @@ it('finds nothing wrong with the production tree, entry by entry', () => {
       for (const { body, asking } of script) sample.apply(fitting(body, sample), asking);
       expect(judge(sample.history())).toEqual([]);
     }),
-    { numRuns: 300 },
+    { numRuns: propertyRuns(300) },
   );
 });
 
