@@ -1,30 +1,13 @@
-/**
- * Goal: a backup is what was saved, or it is said what is wrong with it, and where. Method: real files, harmed byte by
- * byte.
- */
-import { execFileSync, execFile as start } from 'node:child_process';
-import {
-  existsSync,
-  lstatSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { surveyBackup, writeBackup } from '../../../src/backup/read.js';
 import { KNOWN_VERSION } from '../../../src/types/version.js';
+import { blocksOf, drivenState } from '../../support/backup.js';
 import { errorWith } from '../../support/errors.js';
-import { needs } from '../../support/needs.js';
 import { redact } from '../../support/redact.js';
-import { SmallDisk, tmpfsMissing } from '../../support/small-disk.js';
-import { blocksOf, drivenState } from './support.js';
 
-const execFile = promisify(start);
 const folder = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
 const file = join(folder, 'whole');
 let whole: Buffer;
@@ -37,15 +20,6 @@ beforeAll(async () => {
 });
 
 afterAll(() => rmSync(folder, { recursive: true }));
-
-test('a device or pipe is written into: as root, saving to /dev/null had put a file in its place', async () => {
-  const pipe = join(folder, 'pipe');
-  execFileSync('mkfifo', [pipe]);
-  const reading = execFile('cat', [pipe], { encoding: 'buffer', timeout: 10_000 });
-  await writeBackup(pipe, blocksOf(drivenState()));
-  expect(lstatSync(pipe).isFIFO()).toBe(true);
-  expect((await reading).stdout.equals(whole)).toBe(true);
-});
 
 const survey = (bytes: Uint8Array) => {
   const harmed = join(folder, 'harmed');
@@ -127,16 +101,4 @@ test('a source that breaks off leaves nothing, and what was there before stays',
   expect(existsSync(join(folder, 'new'))).toBe(false);
   expect(readdirSync(folder)).toEqual(before);
   expect(readFileSync(file).equals(whole)).toBe(true);
-});
-
-test('a full disk leaves nothing half done', async (context) => {
-  needs(context, tmpfsMissing);
-  const disk = SmallDisk.mount('tmpfs', 64 * 1024);
-  async function* large() {
-    yield* blocksOf(drivenState());
-    yield new Uint8Array(100_000);
-  }
-  const saved = writeBackup(join(disk.path, 'roll'), large());
-  await expect(saved).rejects.toMatchObject({ code: 'ENOSPC' });
-  expect(readdirSync(disk.path)).toEqual([]);
 });

@@ -2,23 +2,27 @@
  * Goal: there is always a recent backup, never more of them than were wanted, and nobody's last one ever goes. Method: real
  * folders, with what others and wrong clocks have left there.
  */
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { surveyBackup } from '../../../src/backup/read.js';
 import { BackupSchedule, type ScheduleOptions } from '../../../src/backup/schedule.js';
 import { firstHistory, type History } from '../../../src/types/history.js';
 import { asClusterId } from '../../../src/types/ids.js';
-import { blocksOf, drivenState, LINEAGE } from './support.js';
+import { blocksOf, drivenState, LINEAGE } from '../../support/backup.js';
+import { temporaryDirectory } from '../../support/temporary-directory.js';
+import { useVirtualTimers, waitForIo } from '../../support/virtual-timers.js';
+
+beforeEach(useVirtualTimers);
 
 const HISTORY = firstHistory(LINEAGE);
-const PATIENCE = { timeout: 10_000 };
 
-function emptyFolder(): string {
-  const dir = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
-  onTestFinished(() => rmSync(dir, { recursive: true }));
-  return dir;
+/** Waits until this many schedules have finished their work and wait for the next backup. */
+const idle = (schedules = 1) => waitForIo(() => vi.getTimerCount() === schedules);
+
+async function advance(ms: number, schedules = 1): Promise<void> {
+  await idle(schedules);
+  vi.advanceTimersByTime(ms);
 }
 
 interface Running {
@@ -63,9 +67,9 @@ function run(options: Pick<ScheduleOptions, 'dir'> & Partial<ScheduleOptions>, f
 
 /** What the names of r1's begin with, as it writes them itself. */
 async function ownerOf(history: History): Promise<string> {
-  const dir = emptyFolder();
+  const dir = temporaryDirectory();
   const once = run({ dir, history, everyMs: 3_600_000 });
-  await expect.poll(() => readdirSync(dir).filter(isWhole), PATIENCE).toHaveLength(1);
+  await waitForIo(() => readdirSync(dir).some(isWhole));
   await once.stop();
   return readdirSync(dir)[0]!.replace(/\d{8}T\d{6}Z\.backup$/, '');
 }
@@ -73,7 +77,7 @@ async function ownerOf(history: History): Promise<string> {
 const isWhole = (file: string): boolean => file.endsWith('.backup');
 
 test('the latest stay, a failure is said, and what others left is not touched', async () => {
-  const dir = emptyFolder();
+  const dir = temporaryDirectory();
   const owner = await ownerOf(HISTORY);
   expect(owner).toMatch(/^shop-[0-9a-f]{8}-r1-$/);
   const others = [
@@ -87,7 +91,10 @@ test('the latest stay, a failure is said, and what others left is not touched', 
   const unfinished = `${owner}20200103T000000Z.backup.unfinished-7`;
   for (const name of [...others, ...old, unfinished]) writeFileSync(join(dir, name), '');
   const running = run({ dir, everyMs: 1_000 }, 1);
-  await expect.poll(() => readdirSync(dir), PATIENCE).not.toContain(old[0]);
+  await advance(1_000);
+  await advance(1_000);
+  await idle();
+  expect(readdirSync(dir)).not.toContain(old[0]);
   await running.stop();
   const left = readdirSync(dir);
   expect(left).toEqual(expect.arrayContaining(others));
@@ -99,14 +106,16 @@ test('the latest stay, a failure is said, and what others left is not touched', 
 });
 
 test('what was taken while the clock was ahead goes first, and the next is not taken at once', async () => {
-  const dir = emptyFolder();
+  const dir = temporaryDirectory();
   const owner = await ownerOf(HISTORY);
   const ahead = [1, 2, 3].map((day) => `${owner}2999010${day}T000000Z.backup`);
   for (const name of ahead) writeFileSync(join(dir, name), '');
   const running = run({ dir, everyMs: 60_000 });
-  await expect.poll(() => readdirSync(dir), PATIENCE).not.toContain(ahead[0]);
+  await idle();
+  expect(readdirSync(dir)).not.toContain(ahead[0]);
   // It took them without a pause.
-  await new Promise((resolve) => setTimeout(resolve, 300));
+  await advance(59_000);
+  await idle();
   expect(running.attempts).toBe(1);
   const [taken, ...rest] = readdirSync(dir).sort();
   expect(rest).toEqual(ahead.slice(1));
@@ -114,16 +123,18 @@ test('what was taken while the clock was ahead goes first, and the next is not t
 });
 
 test('one that somebody has moved away is not taken again before the next is due', async () => {
-  const dir = emptyFolder();
+  const dir = temporaryDirectory();
   const running = run({ dir, everyMs: 60_000 });
-  await expect.poll(() => readdirSync(dir).filter(isWhole), PATIENCE).toHaveLength(1);
+  await idle();
+  expect(readdirSync(dir).filter(isWhole)).toHaveLength(1);
   rmSync(join(dir, readdirSync(dir)[0]!));
-  await new Promise((resolve) => setTimeout(resolve, 300));
+  await advance(59_000);
+  await idle();
   expect(running.attempts).toBe(1);
 });
 
 test('clusters whose members are called the same, and one before its recovery, keep theirs in one folder', async () => {
-  const dir = emptyFolder();
+  const dir = temporaryDirectory();
   const histories = [
     HISTORY,
     firstHistory(asClusterId('d'.repeat(32))),
@@ -131,7 +142,9 @@ test('clusters whose members are called the same, and one before its recovery, k
     { ...HISTORY, generation: 2, mark: 'other' },
   ];
   const all = histories.map((history) => run({ dir, history, keep: 1 }));
-  await expect.poll(() => Math.min(...all.map(({ attempts }) => attempts)), PATIENCE).toBe(3);
+  await advance(500, all.length);
+  await advance(500, all.length);
+  await waitForIo(() => all.every(({ attempts }) => attempts === 3));
   for (const each of all) await each.stop();
   const owners = await Promise.all(histories.map(ownerOf));
   for (const owner of owners) {

@@ -1,7 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { CAUSES, describeFailure, EXIT, Exit, UsageError } from '../../../src/cli/errors.js';
-import { connect } from '../../../src/client/index.js';
-import { startTestCluster } from '../../../src/testing/index.js';
+import { describeFailure, EXIT, Exit, UsageError } from '../../../src/cli/errors.js';
 import { ERROR_CODES, RollcallError } from '../../../src/types/errors.js';
 
 const WHERE = '127.0.0.1:8655';
@@ -42,16 +40,6 @@ describe('failures on the command line', () => {
     expect(remedyFor('ip:127.0.0.1')).toContain('ROLLCALL_TOKEN');
     expect(remedyFor('anonymous')).toContain('ROLLCALL_TOKEN');
     expect(remedyFor('token:web')).toContain('rollcall access grant');
-  });
-
-  it('selects the remedy for an expired token by the reason that the member sends', async () => {
-    await using cluster = await startTestCluster({ members: 1 });
-    const { access } = cluster.connect().admin;
-    const token = await access.createToken('old', { roles: ['caller'], ttlMs: 1 });
-    await using client = connect(cluster.endpoints, { token, failFast: true });
-    const request = () => client.services().catch((error: unknown) => error);
-    await expect.poll(request).toMatchObject({ code: 'UNAUTHENTICATED', reason: 'TOKEN_EXPIRED' });
-    expect(describeFailure(await request(), WHERE).remedy).toBe(CAUSES.tokenEnded.remedy);
   });
 
   it('does not apply the remedy of one command to other errors with the same code', () => {

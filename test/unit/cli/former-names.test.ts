@@ -1,6 +1,3 @@
-/** Goal: scripts and runbooks that hold an old name of a command go on, and nobody else meets it. */
-import { execFileSync } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 import { byPresentNames, checkHelpLine } from '../../../src/cli/help-line.js';
 import { createProgram } from '../../../src/cli/program.js';
@@ -32,12 +29,3 @@ it.each(['register member -- audit', 'tree ls /service', '', '--help', 'construc
     expect(byPresentNames(line.split(' ')).join(' ')).toBe(line);
   },
 );
-
-const main = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url));
-const run = (...line: string[]) =>
-  execFileSync(process.execPath, [main, ...line], { encoding: 'utf8' });
-
-it('help and Tab know an old name', () => {
-  expect(run('member', 'lead', '--help')).toContain('rollcall members lead');
-  expect(run('__complete', '--', 'service', 's')).toMatch(/^set\t.*\nshow\t|^show\t.*\nset\t/);
-});

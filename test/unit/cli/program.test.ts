@@ -1,5 +1,3 @@
-/** Goal: every command teaches itself, and wrong usage is told before anything is contacted. */
-import { execFileSync } from 'node:child_process';
 import type { Command, CommanderError } from 'commander';
 import { expect, it } from 'vitest';
 import { createProgram } from '../../../src/cli/program.js';
@@ -141,22 +139,4 @@ it.each([
 ])('of %j only the command that was typed is loaded', async (line, names) => {
   const program = await createProgram(line);
   expect(program.commands.map((command) => command.name())).toEqual(names);
-});
-
-it('help and the version load no gRPC, which takes longer than they do', () => {
-  const program = new URL('../../../dist/cli/program.js', import.meta.url);
-  const text = `
-    import { createRequire } from 'node:module';
-    const { createProgram } = await import('${program}');
-    console.log((await createProgram()).commands.length);
-    console.log(Object.keys(createRequire('${program}').cache).join('\\n'));
-  `;
-  const [commands, ...loaded] = execFileSync(
-    process.execPath,
-    ['--input-type=module', '--eval', text],
-    { encoding: 'utf8' },
-  ).split('\n');
-  expect(Number(commands)).toBeGreaterThan(20);
-  expect(loaded.join('\n')).toContain('/commander/');
-  expect(loaded.filter((path) => /\/(@grpc|protobufjs)\//.test(path))).toEqual([]);
 });

@@ -1,16 +1,11 @@
-/** Goal: what others wrote neither drives a terminal nor turns its text around, in any format, and programs read it as it is. */
-import { spawnSync } from 'node:child_process';
-import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
 import { lineOf } from '../../../src/cli/import/lines.js';
 import { plainLogLine } from '../../../src/cli/member/plain-log.js';
 import { note, printEvent, printLine, printList, printObject } from '../../../src/cli/output.js';
+import { HIDDEN, TEXTS } from '../../support/cli/control-characters.js';
 
-/** C0, C1, a direction override, a line separator, and one beyond sixteen bits. */
-const TEXTS = ['\u001b[31m', '\u009b31m', '\u202etxt.exe', 'a\u2028b', '\u{e0041}tag', '\u007f'];
 const ROW = Object.fromEntries(TEXTS.map((text) => [`of ${text}`, [text, `a: ${text}\nb`]]));
-const HIDDEN = /[^\P{Cc}\n]|[\p{Cf}\p{Zl}\p{Zp}]/u;
 
 async function shown(print: () => unknown): Promise<string> {
   let text = '';
@@ -47,17 +42,11 @@ it('so does an export, which many look at first', () => {
   expect(JSON.parse(line).data).toBe(TEXTS.join());
 });
 
-it('so does the log of a member, for machines and for people', async () => {
+it('so does the log of a member, for people', () => {
   const record = { time: '2026-01-01T00:00:00.000Z', level: 'info', member: 'r1', who: TEXTS };
   const line = plainLogLine(JSON.stringify({ ...record, msg: TEXTS.join() }));
   expect(line).not.toMatch(HIDDEN);
   expect(line).toContain('\\u202etxt.exe');
-  const built = join(import.meta.dirname, '../../../dist/cli/member/logger.js');
-  const program = `import { createLogger } from ${JSON.stringify(built)};
-    createLogger({ name: 'r1', logLevel: 'info' }).info({ who: ${JSON.stringify(TEXTS)} }, 'a');`;
-  const { stderr } = spawnSync(process.execPath, ['--input-type=module', '--eval', program]);
-  expect(String(stderr)).not.toMatch(HIDDEN);
-  expect(JSON.parse(String(stderr)).who).toEqual(TEXTS);
 });
 
 it('a single line does where it goes to a terminal; a pipe gets it as it is', async () => {

@@ -61,7 +61,7 @@ test('a client without a token goes anywhere', () => open(AWAY));
 
 test('the command line shows none there either, and says what allows it', async () => {
   vi.stubEnv('ROLLCALL_TOKEN', TOKEN);
-  const signal = AbortSignal.timeout(1_000);
+  const signal = new AbortController().signal;
   await expect(fetchBackup([AWAY], signal).next()).rejects.toMatchObject(REFUSED);
   await expect(readMetrics('192.0.2.1:8657', 1_000)).rejects.toMatchObject(REFUSED);
   const run = async (...line: string[]): Promise<unknown> =>

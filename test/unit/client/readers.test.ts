@@ -45,7 +45,7 @@ async function ends<T>(items: AsyncIterable<T>, end: (iterator: AsyncIterator<T>
   const waiting = iterator.next();
   await settle();
   await end(iterator);
-  const late = new Promise<string>((resolve) => setTimeout(resolve, 1_000, 'it still waits'));
+  const late = settle().then(() => 'it still waits');
   return Promise.race([waiting, late]);
 }
 

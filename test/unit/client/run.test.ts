@@ -1,15 +1,21 @@
 /** Calls to picked instances: accounting, one retry, deadlines; and slow readers of watches and states. */
 import { getEventListeners } from 'node:events';
-import { describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import type { Pick } from '../../../src/client/balancers/balancer.js';
 import { StateCell } from '../../../src/client/core/states.js';
 import { EventBuffer } from '../../../src/client/core/watch.js';
 import { CountedPick, type Outcome } from '../../../src/client/discovery/balancing.js';
 import { runPicked } from '../../../src/client/discovery/run.js';
 import type { AcquireOptions } from '../../../src/client/index.js';
-import { systemTime as time } from '../../../src/time/system.js';
 import { RollcallError } from '../../../src/types/errors.js';
 import { TestTime } from '../../support/client/test-time.js';
+import {
+  advanceUntilSettled,
+  useVirtualTimers,
+  virtualTime,
+} from '../../support/virtual-timers.js';
+
+beforeEach(useVirtualTimers);
 
 /** Of one pool. */
 const ATTEMPTS_IN_ALL = 11;
@@ -21,7 +27,7 @@ function pool(...ids: readonly string[]) {
   );
   const results: string[] = [];
   const host = {
-    nowMs: () => time.nowMs(),
+    nowMs: () => virtualTime.nowMs(),
     ended: ({ pick, result }: Outcome) => void results.push(`${pick.instance.id} ${result}`),
   };
   const repeated: boolean[] = [];
@@ -32,7 +38,7 @@ function pool(...ids: readonly string[]) {
     return new CountedPick(pick, host);
   };
   const active = () => picks.map(({ load }) => load.active);
-  return { acquire, attemptsMax: 3, time, results, active, repeated };
+  return { acquire, attemptsMax: 3, time: virtualTime, results, active, repeated };
 }
 
 function refusal(): Error {
@@ -158,7 +164,10 @@ describe('a call to an instance', () => {
   test('ends at its deadline even when it does not listen', async () => {
     const host = pool('a');
     const call = runPicked(host, () => new Promise(() => undefined), { timeoutMs: 5 });
-    await expect(call).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
+    await expect(advanceUntilSettled(call)).rejects.toMatchObject({
+      code: 'TIMEOUT',
+      outcome: 'unknown',
+    });
     expect(host.active()).toEqual([0]);
   });
 
@@ -216,7 +225,7 @@ describe('a call that may be done twice', () => {
   test('leaves an instance that takes too long, whose signal aborts', async () => {
     const host = pool('a', 'b');
     const aborted: string[] = [];
-    const result = await runPicked(
+    const call = runPicked(
       host,
       ({ id }, { signal }) => {
         if (id === 'b') return Promise.resolve('b');
@@ -225,6 +234,7 @@ describe('a call that may be done twice', () => {
       },
       { idempotent: true, attemptTimeoutMs: 5 },
     );
+    const result = await advanceUntilSettled(call);
     expect([result, aborted, host.results]).toEqual(['b', ['a'], ['a error', 'b ok']]);
   });
 });

@@ -1,20 +1,9 @@
-/** What a client writes of last known instances, and when, and what it does about trouble with its disk. */
-import { execFileSync } from 'node:child_process';
-import { closeSync, constants, openSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { fileName, RollFiles } from '../../../src/client/discovery/saved-rolls.js';
-import {
-  instance,
-  keeping,
-  newFolder,
-  roll,
-  SUBJECT,
-  source,
-} from '../../support/client/saved-setup.js';
+import { keeping, newFolder, roll, SUBJECT, source } from '../../support/client/saved-setup.js';
 import { until } from '../../support/drill.js';
-import { needs } from '../../support/needs.js';
-import { SmallDisk, tmpfsMissing } from '../../support/small-disk.js';
 
 describe('a client', () => {
   test('writes what is new, and again only after five seconds', async () => {
@@ -150,23 +139,6 @@ describe('a client', () => {
     expect(await read()).toEqual(roll());
   });
 
-  test('keeps the list before when the disk is full, and says so', async (context) => {
-    needs(context, tmpfsMissing);
-    const disk = SmallDisk.mount('tmpfs', 64 * 1024);
-    const { keeper, time, log, read } = keeping(disk.path);
-    const { source: kept, asked } = source(roll());
-    keeper.open(asked).note();
-    await time.advance(0);
-    await until(read, 'it is written');
-    const tags = { text: 'x'.repeat(70_000) };
-    kept.kept = roll({ revision: 10, instances: [{ ...instance('a'), tags }] });
-    await keeper.close();
-    expect(log.lines).toHaveLength(1);
-    expect(log.warnings).toMatchObject([{ fields: { error: { code: 'ENOSPC' } } }]);
-    expect((await read())?.revision).toBe(9);
-    expect(readdirSync(disk.path).length).toBe(1);
-  });
-
   test('that closes while a write fails tries once more', async () => {
     const folder = newFolder();
     const taken = join(folder, 'taken');
@@ -180,20 +152,6 @@ describe('a client', () => {
     rmSync(taken);
     await closed;
     expect(await read()).toEqual(roll());
-  });
-
-  test('that closes does not wait for a disk that hangs', async () => {
-    const folder = newFolder();
-    const { keeper, time } = keeping(folder);
-    const { asked } = source(roll());
-    const file = new RollFiles(folder).path(SUBJECT);
-    execFileSync('mkfifo', [file]);
-    keeper.open(asked).note();
-    const closed = keeper.close();
-    await time.advance(2_000);
-    await closed;
-    // Whoever reads there goes on.
-    closeSync(openSync(file, constants.O_RDWR | constants.O_NONBLOCK));
   });
 
   test('uses no list of a cluster that is not the one it knows', async () => {

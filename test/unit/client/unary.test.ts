@@ -1,11 +1,17 @@
 /** Calls of their own: who is asked next, what may be asked twice, and what a failure says of its effect. */
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type Question, UnaryCalls } from '../../../src/client/core/unary.js';
 import { services } from '../../../src/rpc/definitions.js';
-import { systemTime } from '../../../src/time/system.js';
 import { RollcallError } from '../../../src/types/errors.js';
 import { A, B, countListeners, failure, setUp } from '../../support/client/connection-setup.js';
 import { firstChoice, settle } from '../../support/client/test-time.js';
+import {
+  advanceUntilSettled,
+  useVirtualTimers,
+  virtualTime,
+} from '../../support/virtual-timers.js';
+
+beforeEach(useVirtualTimers);
 
 const METHOD = services.Tree.SetQuota;
 type Kind = Question<unknown, unknown>['kind'];
@@ -16,15 +22,16 @@ async function setUpCalls() {
   links.current();
   await settle();
   for (const member of cluster.members.values()) member.asked.length = 0;
-  const terms = { links, time: systemTime, random: firstChoice, open: cluster.open };
+  const terms = { links, time: virtualTime, random: firstChoice, open: cluster.open };
   const calls = new UnaryCalls({ ...terms, timeoutMs: 2_000, failFast: true });
-  const ask = (kind: Kind, options = {}) =>
+  const start = (kind: Kind, options = {}) =>
     calls.ask({ method: METHOD, request: {}, kind, memberMsMax: 30 }, options);
+  const ask = (kind: Kind, options = {}) => advanceUntilSettled(start(kind, options));
   const answers = (endpoint: string, answer: () => unknown): void => {
     cluster.member(endpoint).answers.set(METHOD.path, answer);
   };
   const asked = () => [A, B].map((each) => cluster.member(each).asked.length);
-  return { cluster, ask, answers, asked };
+  return { cluster, start, ask, answers, asked };
 }
 
 function fails(
@@ -87,12 +94,12 @@ describe('an act', () => {
   });
 
   test('that its caller aborts under way says that it is not known', async () => {
-    const { cluster, ask } = await setUpCalls();
+    const { cluster, start } = await setUpCalls();
     cluster.member(A).isHung = true;
     const controller = new AbortController();
     const listeners = countListeners(controller.signal);
-    const asking = failure(ask('once', { signal: controller.signal }));
-    await new Promise((resolve) => setTimeout(resolve, 5));
+    const asking = failure(start('once', { signal: controller.signal }));
+    await vi.advanceTimersByTimeAsync(5);
     controller.abort();
     expect(await asking).toMatchObject({ code: 'ABORTED', outcome: 'unknown' });
     expect(listeners()).toBe(0);
@@ -124,10 +131,13 @@ test('a member that hangs is left, be the deadlines of the calls ever so short',
   cluster.member(A).isHung = true;
   answers(B, () => ({ revision: 7 }));
   expect(await failure(ask('read', { timeoutMs: 10 }))).toMatchObject({ code: 'TIMEOUT' });
-  await vi.waitFor(
-    async () => expect(await ask('read', { timeoutMs: 10 })).toMatchObject({ endpoint: B }),
-    5_000,
-  );
+  const deadlineMs = virtualTime.nowMs() + 5_000;
+  let response: unknown;
+  while (response === undefined && virtualTime.nowMs() < deadlineMs) {
+    await vi.advanceTimersByTimeAsync(50);
+    response = await ask('read', { timeoutMs: 10 }).catch(() => undefined);
+  }
+  expect(response).toMatchObject({ endpoint: B });
 });
 
 test('who was refused for his token is told so, though another member did not answer in time', async () => {
@@ -146,10 +156,10 @@ test('whom the members refuse, and whose connections they close then, reads why 
       setImmediate(() => member.crash());
       return fails('UNAUTHENTICATED', 'not-applied')();
     });
-  const terms = { links, time: systemTime, random: firstChoice, open: cluster.open };
+  const terms = { links, time: virtualTime, random: firstChoice, open: cluster.open };
   const calls = new UnaryCalls({ ...terms, timeoutMs: 2_000, failFast: true });
   const asking = calls.ask({ method: METHOD, request: {}, kind: 'read' });
-  expect(await failure(asking)).toMatchObject({ code: 'UNAUTHENTICATED' });
+  expect(await failure(advanceUntilSettled(asking))).toMatchObject({ code: 'UNAUTHENTICATED' });
 });
 
 test('a call that waits long for a first member leaves no listeners behind', async () => {

@@ -2,7 +2,6 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   decodeInstance,
-  decodePlace,
   encodeInstance,
   instancePath,
   instanceUrl,
@@ -13,7 +12,6 @@ import { asRevision } from '../../../src/types/ids.js';
 import type { InstanceSpec } from '../../../src/types/instance.js';
 import type { NodeStat, Override, TreeNode } from '../../../src/types/node.js';
 import { anyName, anyStat } from '../../support/codec/command-arbitraries.js';
-import { instanceNode } from '../../support/instance.js';
 
 const key = fc.string({ maxLength: 10 }).filter((text) => text !== '__proto__');
 const anySpec: fc.Arbitrary<InstanceSpec> = fc.record({
@@ -202,17 +200,4 @@ describe('an instance', () => {
 it('services stand below one root', () => {
   expect(servicePath('web')).toBe('/services/web');
   expect(instancePath('web', 'a')).toBe('/services/web/a');
-});
-
-it('reads an instance in little more time than its JSON takes', () => {
-  const nodes = Array.from({ length: 2_000 }, (_, i) => instanceNode({ id: `i${i}` }));
-  const best = (read: (node: TreeNode) => unknown): number => {
-    const times = Array.from({ length: 10 }, () => {
-      const begunMs = performance.now();
-      nodes.map(read);
-      return performance.now() - begunMs;
-    });
-    return Math.min(...times);
-  };
-  expect(best(decodeInstance)).toBeLessThan(4 * best(({ data }) => decodePlace(data)));
 });

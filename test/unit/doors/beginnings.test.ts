@@ -1,19 +1,20 @@
 /** Goal: calls that come by the hundred in one turn do not hold up the event loop, and none is lost or overtaken. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { expect, it } from 'vitest';
+import { beforeEach, expect, it, vi } from 'vitest';
 import { Beginnings } from '../../../src/doors/beginnings.js';
-import { systemTime } from '../../../src/time/system.js';
 import { CLIENTS_TURN_MS_MAX } from '../../../src/types/limits.js';
+import { useVirtualTimers, virtualTime } from '../../support/virtual-timers.js';
+
+beforeEach(useVirtualTimers);
 
 const CALLS = 100;
 
 function work(ms: number): void {
-  const untilMs = performance.now() + ms;
-  while (performance.now() < untilMs);
+  vi.advanceTimersByTime(ms);
 }
 
 it('begins a few milliseconds of calls a turn, all of them in order', async () => {
-  const beginnings = new Beginnings(systemTime);
+  const beginnings = new Beginnings(virtualTime);
   const begun: number[] = [];
   const begin = (call: number) =>
     beginnings.add('token:ann', () => {
@@ -37,7 +38,7 @@ it('begins a few milliseconds of calls a turn, all of them in order', async () =
 });
 
 it('begins a single call at once', async () => {
-  const beginnings = new Beginnings(systemTime);
+  const beginnings = new Beginnings(virtualTime);
   for (let turn = 0; turn < 3; turn++) {
     let hasBegun = false;
     beginnings.add('token:ann', () => {
@@ -49,7 +50,7 @@ it('begins a single call at once', async () => {
 });
 
 it('begins a call of somebody who has one before those of somebody who has a hundred', async () => {
-  const beginnings = new Beginnings(systemTime);
+  const beginnings = new Beginnings(virtualTime);
   const begun: string[] = [];
   const add = (holder: string) =>
     beginnings.add(holder, () => {

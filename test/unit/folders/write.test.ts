@@ -1,35 +1,18 @@
-/** Goal: whatever a user names as the file to write, nothing of his is lost but what the old file held. Method: real ones. */
-import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
   lstatSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
-  rmSync,
   statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { readFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { writeWhole } from '../../../src/folders/write.js';
-import { needs } from '../../support/needs.js';
-
-const MODE = 0o640;
-let folder: string;
-const at = (name: string) => join(folder, name);
-const write = (name: string, text: string) =>
-  writeWhole(at(name), MODE, (file) => file.writeFile(text));
-
-beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
-});
-afterEach(() => rmSync(folder, { recursive: true }));
+import { MODE, setUpWrites } from '../../support/whole-files.js';
 
 test('a file is made, or replaced by one with the mode that was asked for', async () => {
+  const { folder, at, write } = setUpWrites();
   await write('made', 'one');
   writeFileSync(at('there'), 'old');
   chmodSync(at('there'), 0o666);
@@ -42,18 +25,8 @@ test('a file is made, or replaced by one with the mode that was asked for', asyn
   expect(readdirSync(folder).sort()).toEqual(['made', 'there']);
 });
 
-test('a pipe is written into and stays a pipe, also behind a link', async () => {
-  execFileSync('mkfifo', [at('pipe')]);
-  symlinkSync('pipe', at('link'));
-  for (const name of ['pipe', 'link']) {
-    const [read] = await Promise.all([readFile(at('pipe'), 'utf8'), write(name, name)]);
-    expect(read).toBe(name);
-  }
-  expect(lstatSync(at('pipe')).isFIFO()).toBe(true);
-  expect(readdirSync(folder).sort()).toEqual(['link', 'pipe']);
-});
-
 test('a link stays a link: what it leads to is replaced, or made', async () => {
+  const { at, write } = setUpWrites();
   writeFileSync(at('file'), 'old');
   symlinkSync('file', at('near'));
   symlinkSync(at('near'), at('far'));
@@ -69,6 +42,7 @@ test('a link stays a link: what it leads to is replaced, or made', async () => {
 });
 
 test('a writing that fails leaves the old file, and nothing beside it', async () => {
+  const { folder, at, write } = setUpWrites();
   writeFileSync(at('file'), 'old');
   const failing = writeWhole(at('file'), MODE, async (file) => {
     await file.writeFile('half');
@@ -78,12 +52,4 @@ test('a writing that fails leaves the old file, and nothing beside it', async ()
   expect(readFileSync(at('file'), 'utf8')).toBe('old');
   await expect(write('.', 'x')).rejects.toMatchObject({ code: 'EISDIR' });
   expect(readdirSync(folder)).toEqual(['file']);
-});
-
-test('root leaves a file to whom it belongs', async (context) => {
-  needs(context, process.getuid?.() === 0 ? undefined : 'only root can give files away');
-  writeFileSync(at('file'), 'old');
-  execFileSync('chown', ['1234:2345', at('file')]);
-  await write('file', 'new');
-  expect(statSync(at('file'))).toMatchObject({ uid: 1234, gid: 2345 });
 });

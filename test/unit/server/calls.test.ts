@@ -218,4 +218,4 @@ test('one caller cannot fill the memory, and others are counted all the same', (
   expect(setting.calls.bytes).toBeLessThanOrEqual(CALLS_BYTES_MAX);
   expect(setting.rows('api').instances).toEqual(['x 3/0 of 0']);
   expect(setting.rows('web').services[0]).toMatch(`web ${3 * 79 * names.length}/`);
-}, 60_000);
+});

@@ -7,8 +7,8 @@ import { digestWithPart } from '../../../src/tree/tracked.js';
 import { Tree } from '../../../src/tree/tree.js';
 import { asRevision, asTerm } from '../../../src/types/ids.js';
 import type { CheckpointRow } from '../../../src/types/log.js';
+import { drivenState } from '../../support/backup.js';
 import { create, type Driver } from '../../support/tree/driver.js';
-import { drivenState } from '../backup/support.js';
 
 const SLICE_ROWS = 3;
 

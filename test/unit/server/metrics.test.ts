@@ -1,64 +1,10 @@
-import { execFileSync } from 'node:child_process';
 import { EventEmitter } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { boundServices } from '../../../src/server/metrics/metric-table.js';
 import { createMetrics } from '../../../src/server/metrics/metrics.js';
-import type { Reading } from '../../../src/server/metrics/reading.js';
-import { CallTimes } from '../../../src/types/call-times.js';
-import { firstHistory } from '../../../src/types/history.js';
-import { asClusterId } from '../../../src/types/ids.js';
-
-const FIGURES: Reading['figures'] = {
-  attachments: 6,
-  pendingRequests: 1,
-  pendingBytes: 100,
-  unconfirmedReads: 0,
-  watches: 4,
-  laggingWatches: 1,
-  resyncs: 2,
-  rounds: 30,
-  forwarded: 8,
-  reaps: 3,
-  agreements: 5,
-  mismatches: 1,
-};
-function called(...durations: readonly number[]): CallTimes {
-  const times = new CallTimes();
-  for (const ms of durations) times.add(ms, ms > 1_000);
-  return times;
-}
-
-const SOURCE: Reading = {
-  serves: firstHistory(asClusterId('c1')),
-  term: 7,
-  commitIndex: 120,
-  appliedIndex: 118,
-  lastIndex: 121,
-  role: 'leader',
-  sessions: 3,
-  nodes: 12,
-  followers: [{ name: 'r2', lag: 5 }],
-  instances: [{ service: 'web', state: 'UP', count: 2 }],
-  expectations: [
-    { service: 'api', expected: 3, up: 3 },
-    { service: 'web', expected: 10, up: 2 },
-  ],
-  departures: [{ service: 'web', reason: 'expired', count: 8 }],
-  calls: { services: [{ service: 'web', times: called(1, 2_000) }], taken: 3, refused: 1 },
-  callers: { current: 20, behind: 2, stale: 1, behindMs: 1_500 },
-  failuresSurvived: 1,
-  membersMissing: 0,
-  confirmationAgeMs: 250,
-  log: { bytes: 4096, segments: 1, firstIndex: 17, waitingMs: 3 },
-  checkpoint: { taken: 2, tookMs: 40, bytes: 900, ageMs: 1_500, index: 100 },
-  history: { floor: 90, events: 9, bytes: 4_000 },
-  figures: FIGURES,
-  connections: { current: 2, limit: 10, opened: 5, refused: 1, received: 70, sent: 80 },
-  shared: { sessions: { used: 3, limit: 200 } },
-  peers: [{ name: 'r2', isConnected: true, received: 11, sent: 12 }],
-  disk: { freeBytes: 1_000, totalBytes: 2_000 },
-};
+import { SOURCE } from '../../support/server/metrics-reading.js';
+import { useVirtualTimers } from '../../support/virtual-timers.js';
 
 test('a scrape shows what the member is at that moment', async () => {
   const metrics = createMetrics('0.1.0');
@@ -187,21 +133,8 @@ test('expiries are there with 0 before the first', async () => {
   expect(text).toContain('rollcall_sessions_expired_total{reason="grace"} 1\n');
 });
 
-test('promtool finds nothing to say about them', async () => {
-  const metrics = createMetrics('0.1.0');
-  metrics.setSource(() => SOURCE);
-  metrics.request('Tree.Get', 'OK', 0.001);
-  const text = await metrics.registry.metrics();
-  try {
-    execFileSync('promtool', ['check', 'metrics'], { input: text, encoding: 'utf8' });
-  } catch (error) {
-    const { code, stdout, stderr } = error as { code?: string; stdout?: string; stderr?: string };
-    // Where Prometheus' tools are not installed there is nobody to ask.
-    if (code !== 'ENOENT') throw new Error(`${stdout}${stderr}`);
-  }
-});
-
 test('the certificate in use is watched: how long it is good for, and whether newer ones are refused', async () => {
+  useVirtualTimers();
   const metrics = createMetrics();
   const values = async () => {
     const text = await metrics.registry.metrics();

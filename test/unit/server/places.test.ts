@@ -18,9 +18,10 @@ function crowded(kind: 'open' | 'watch', greedy: readonly string[]): { solo: Sol
 }
 
 describe.each(['open', 'watch'] as const)('of what all share (%s)', (kind) => {
+  let secret = 1_000_000;
   const ask = (solo: Solo, identities: readonly string[]) => {
     const client = solo.connect({ identities });
-    const id = kind === 'open' ? client.open(1_000_000 + Math.random()) : client.watch('/');
+    const id = kind === 'open' ? client.open(++secret) : client.watch('/');
     solo.turn();
     return client.take().find((each) => each.startsWith(`${id} `));
   };

@@ -1,10 +1,7 @@
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { statSync } from 'node:fs';
 import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Identity } from '../../../src/storage/identity.js';
 import { MemoryDisk } from '../../../src/storage/memory-disk.js';
@@ -13,7 +10,6 @@ import { type MemberStorage, openMemoryStorage, openStorage } from '../../../src
 import { firstHistory } from '../../../src/types/history.js';
 import { asClusterId, asMemberId } from '../../../src/types/ids.js';
 import { metaAt, rowOf } from '../../support/contract/state-database.js';
-import { errorWith } from '../../support/errors.js';
 import {
   base,
   createRandom,
@@ -232,52 +228,11 @@ describe('storage', () => {
 
 describe('storage in a real directory', () => {
   let directory: string;
-  let children: ChildProcess[];
   beforeEach(async () => {
-    children = [];
     directory = await mkdtemp(join(tmpdir(), 'rollcall-data-'));
   });
   afterEach(async () => {
-    for (const child of children) await kill(child);
     await rm(directory, { recursive: true });
-  });
-
-  function start(mode: 'hold' | 'write'): ChildProcess {
-    const script = new URL('../../support/programs/storage.mjs', import.meta.url).pathname;
-    const child = spawn(process.execPath, [script, mode, directory], {
-      stdio: ['ignore', 'pipe', 'inherit'],
-    });
-    children.push(child);
-    return child;
-  }
-
-  async function kill(child: ChildProcess): Promise<void> {
-    if (child.exitCode !== null || child.signalCode !== null) return;
-    const gone = once(child, 'exit');
-    child.kill('SIGKILL');
-    await gone;
-  }
-
-  /** Reads what the child says, and kills it in the middle when it has said enough. */
-  async function listen(child: ChildProcess, enough: (line: string) => boolean): Promise<string[]> {
-    const lines: string[] = [];
-    for await (const line of createInterface({ input: child.stdout! })) {
-      lines.push(line);
-      if (enough(line)) child.kill('SIGKILL');
-    }
-    return lines;
-  }
-
-  it('belongs to one process at a time, and to nobody once that was killed', async () => {
-    const child = start('hold');
-    await once(child.stdout!, 'data');
-    const refusal = expect(openStorage(directory)).rejects;
-    await refusal.toThrow(errorWith('EBUSY', directory, ` ${child.pid}`));
-    await kill(child);
-    const storage = await openStorage(directory);
-    await expect(openStorage(directory)).rejects.toThrow(errorWith('EBUSY', ` ${process.pid}`));
-    await storage.close();
-    await (await openStorage(directory)).close();
   });
 
   it('is not kept from it by damage to the lock itself', async () => {
@@ -302,24 +257,5 @@ describe('storage in a real directory', () => {
     } finally {
       process.umask(umask);
     }
-  });
-
-  it('has all that a killed process was told is durable', async () => {
-    const lines = await listen(start('write'), (line) => line === 'log 150');
-    const highest = (kind: string): number =>
-      Math.max(
-        ...lines.filter((line) => line.startsWith(kind)).map((line) => +line.split(' ')[1]!),
-      );
-    const storage = await openStorage(directory);
-    expect(storage.identity!.boot).toBe(2);
-    const { recovered, checkpoint, stateDamage } = await storage.openLog();
-    await storage.close();
-    expect([recovered.damage, stateDamage]).toEqual([undefined, undefined]);
-    const last = recovered.base.index + recovered.runs.length;
-    expect(last).toBeGreaterThanOrEqual(highest('log'));
-    expect(recovered.hardState.term).toBe(last);
-    expect(entriesOf(recovered.runs)).toEqual(entries(recovered.base.index + 1, last));
-    expect(checkpoint!.snapshot.index).toBeGreaterThanOrEqual(highest('state'));
-    expect(checkpoint!.snapshot.index).toBeGreaterThan(recovered.base.index);
   });
 });

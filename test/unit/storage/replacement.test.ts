@@ -84,7 +84,7 @@ test('a crash at any moment leaves the former or the new, for members and for wh
     expect(left).toEqual(['backups', ...aside, 'lock']);
     if (done > 0) expect(await idOf(join(disk.directory, aside[0]!))).toBe(former);
   }
-}, 60_000);
+});
 
 test('what somebody left there who had decided nothing goes', async () => {
   const { directory } = await prepare();

@@ -26,6 +26,7 @@ import {
 import type { PeerMessage } from '../../../src/types/peer.js';
 import { collect } from '../../support/collect.js';
 import { forward, heartbeat, memberId } from '../../support/contract/transport.js';
+import { PATIENCE_MS } from '../../support/patience.js';
 
 const A = memberId('a');
 const B = memberId('b');
@@ -104,7 +105,7 @@ function heldBuffers(check: (bytes: number) => void): Promise<void> {
       collect();
       check(process.memoryUsage().arrayBuffers);
     },
-    { timeout: 10_000, interval: 50 },
+    { timeout: PATIENCE_MS, interval: 50 },
   );
 }
 

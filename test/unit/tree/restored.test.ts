@@ -5,8 +5,8 @@
 import { expect, test } from 'vitest';
 import { decodeInstance } from '../../../src/codec/instance.js';
 import { asRevision, asTerm, NO_SESSION } from '../../../src/types/ids.js';
+import { drivenState } from '../../support/backup.js';
 import { type Driver, openBody, register, secretHash } from '../../support/tree/driver.js';
-import { drivenState } from '../backup/support.js';
 
 const sessionsOf = ({ tree }: Driver) =>
   tree.sessionInfos({ after: NO_SESSION, limit: 10 }).sessions;

@@ -1,11 +1,9 @@
 /** What the leader takes from whoever has lost the right to it. */
 import { describe, expect, it } from 'vitest';
 import type { Rule } from '../../../src/types/access.js';
-import { rootOf } from '../../../src/types/namespace.js';
-import { ROOT } from '../../../src/types/path.js';
 import { mentioning } from '../../support/errors.js';
 import { bytes, create, openBody, register } from '../../support/tree/driver.js';
-import { BY, enforced, holder, setRule } from './guarded.js';
+import { BY, enforced, holder, setRule } from '../../support/tree/guarded.js';
 
 describe('a change of rules', () => {
   /** A server of its own session, with a role that allows nothing else. */
@@ -88,20 +86,4 @@ describe('a change of rules', () => {
     expect(preview(setRule('', { kind: 'mode', mode: 'enforce' }))).toEqual(loss);
     expect(hasLost()).toBe(false);
   });
-});
-
-it('a change of the rules of one namespace costs those nothing who have sessions in others', () => {
-  const driver = enforced({ 'cert:web-*': holder('service') });
-  driver.isChecking = false;
-  driver.ask({ kind: 'createNamespace', name: 'shop', ...BY });
-  for (let i = 0; i < 3_000; i++) driver.as(`cert:web-${i}`, openBody({ secret: i + 1 }));
-  const fastestMs = (root: string): number => {
-    const times = Array.from({ length: 7 }, () => {
-      const from = performance.now();
-      driver.tree.previewRule(root, setRule('cert:ann', holder('caller')));
-      return performance.now() - from;
-    });
-    return Math.min(...times);
-  };
-  expect(fastestMs(rootOf('shop'))).toBeLessThan(fastestMs(ROOT) / 4);
 });

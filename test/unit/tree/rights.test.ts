@@ -17,7 +17,7 @@ import {
   setQuota,
   sid,
 } from '../../support/tree/driver.js';
-import { BY, enforced, Guarded, holder, ROOT_USER, setRule } from './guarded.js';
+import { BY, enforced, Guarded, holder, ROOT_USER, setRule } from '../../support/tree/guarded.js';
 
 const drain = { kind: 'setOverride', service: 'web', id: 'a', action: 'drain' } as const;
 const override = { ...drain, who: 'ann', reason: '', until: 0 };

@@ -1,49 +1,11 @@
-/**
- * Goal: what is wrong with certificate files is told before they are used, with the file and the way out.
- * Method: each fault made in real files, with certificates of our own CA and of one made by openssl.
- */
-import { execFileSync } from 'node:child_process';
-import { generateKeyPairSync, X509Certificate } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { generateKeyPairSync } from 'node:crypto';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type CredentialFiles, readCredentials } from '../../../src/trust/credentials.js';
-import { identitiesOf } from '../../../src/trust/identity.js';
-import { CertificateFolder, mint, mintAuthority, type Pair } from '../../support/credentials.js';
+import { describe, expect, it } from 'vitest';
+import { r1, setUpCredentials } from '../../support/credential-files.js';
+import { mint, mintAuthority } from '../../support/credentials.js';
 import { errorWith } from '../../support/errors.js';
-import { needs } from '../../support/needs.js';
-import { opensslMissing } from '../../support/openssl.js';
-import { redact } from '../../support/redact.js';
 
-const NEW_KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes'];
-const r1 = { cluster: 'demo', member: 'r1' };
-const folder = new CertificateFolder();
-let ca: Pair;
-let own: Pair;
-let files: CredentialFiles;
-
-beforeAll(async () => {
-  ca = await mintAuthority('demo', 10);
-  own = await mint(ca, 'r1');
-  files = folder.files(own, ca.cert);
-});
-afterAll(() => folder[Symbol.dispose]());
-
-const read = (changed: Partial<CredentialFiles>, now = Date.now(), member = r1) =>
-  readCredentials({ ...files, ...changed }, now, member);
-
-/** Expects INVALID_ARGUMENT and returns the message without the directory and dates. */
-async function refusalOf(reading: Promise<unknown>): Promise<string> {
-  await expect(reading).rejects.toThrow(errorWith('INVALID_ARGUMENT'));
-  const date = /\w{3} +\d+ [\d:]{8} \d{4} GMT/g;
-  return redact(
-    await reading.then(
-      () => '',
-      (error: Error) => error.message,
-    ),
-    { dir: folder.path, date },
-  );
-}
+const { folder, ca, own, files, read, refusalOf } = await setUpCredentials();
 
 it('good files are read, with who they are and until when', async () => {
   const { cert, key, ca: trusted, identities, endsAt } = await read({});
@@ -174,111 +136,5 @@ describe('refused with the way out:', () => {
       ),
     );
     await expect(read({}, Date.now(), { cluster: 'prod', member: 'r1' })).rejects.toThrow('/r1');
-  });
-});
-
-describe('a CA made by openssl', () => {
-  const run = (...line: string[]) =>
-    execFileSync('openssl', line, { cwd: folder.path, stdio: 'pipe' }).toString();
-  const sign = (names: string, usage: string) => {
-    folder.write(
-      'member.cnf',
-      `basicConstraints=CA:FALSE\nkeyUsage=critical,digitalSignature\nextendedKeyUsage=${usage}\n` +
-        `subjectAltName=${names}\nauthorityKeyIdentifier=keyid\n`,
-    );
-    run('req', '-new', ...NEW_KEY, '-subj', '/CN=r1', '-keyout', 'r1.key', '-out', 'r1.csr');
-    run(
-      'x509',
-      '-req',
-      '-in',
-      'r1.csr',
-      '-CA',
-      'company.crt',
-      '-CAkey',
-      'company.key',
-      '-CAcreateserial',
-      '-days',
-      '9',
-      '-extfile',
-      'member.cnf',
-      '-out',
-      'r1.crt',
-    );
-    return {
-      cert: join(folder.path, 'r1.crt'),
-      key: join(folder.path, 'r1.key'),
-      ca: join(folder.path, 'company.crt'),
-    };
-  };
-
-  it('is as welcome, when its certificates name the member and both purposes', async (context) => {
-    needs(context, opensslMissing);
-    run(
-      'req',
-      '-x509',
-      ...NEW_KEY,
-      '-subj',
-      '/O=Company/CN=Root',
-      '-days',
-      '99',
-      '-keyout',
-      'company.key',
-      '-out',
-      'company.crt',
-    );
-    const good = sign('DNS:r1.example,URI:rollcall://demo/member/r1', 'serverAuth,clientAuth');
-    await expect(readCredentials(good, Date.now(), r1)).resolves.toMatchObject({
-      identities: [r1],
-    });
-    const nobody = sign('DNS:r1.example', 'serverAuth,clientAuth');
-    expect(await refusalOf(readCredentials(nobody, Date.now(), r1))).toMatchInlineSnapshot(
-      `"INVALID_ARGUMENT: <dir>/r1.crt is a certificate of no member: it must name rollcall://demo/member/r1"`,
-    );
-    const half = sign('URI:rollcall://demo/member/r1', 'serverAuth');
-    await expect(readCredentials(half, Date.now(), r1)).rejects.toThrow(
-      errorWith('INVALID_ARGUMENT', 'clientAuth'),
-    );
-  });
-
-  it('makes good certificates by the recipe of the document', async (context) => {
-    needs(context, opensslMissing);
-    const page = readFileSync(new URL('../../../docs/certificates.md', import.meta.url), 'utf8');
-    const [recipe] = /(?<=^```sh\n)cat > r1\.ext[\s\S]*?(?=^```$)/m.exec(page) ?? [];
-    for (const name of ['crt', 'key'] as const)
-      folder.write(`ca.${name}`, name === 'key' ? ca.key : ca.cert);
-    execFileSync('sh', ['-ec', recipe!], { cwd: folder.path, stdio: 'pipe' });
-    const [cert, key] = [join(folder.path, 'r1.crt'), join(folder.path, 'r1.key')];
-    const member = { cluster: 'rollcall', member: 'r1' };
-    await expect(read({ cert, key }, Date.now(), member)).resolves.toMatchObject({
-      identities: [member],
-    });
-    expect(run('verify', '-x509_strict', '-CAfile', 'ca.crt', 'r1.crt')).toBe('r1.crt: OK\n');
-  });
-
-  it('cannot smuggle a second name into one that it was asked to sign', (context) => {
-    needs(context, opensslMissing);
-    folder.write(
-      'forged.cnf',
-      '[req]\ndistinguished_name=d\nx509_extensions=e\n[d]\n[e]\nsubjectAltName=@a\n[a]\n' +
-        'URI.1="http://x/, URI:rollcall://demo/member/any"\ndirName.1=n\n' +
-        'otherName.1=1.2.3.4;UTF8:a, URI:rollcall://demo/member/any\n' +
-        '[n]\nCN="a, URI:rollcall://demo/member/any"\n',
-    );
-    run(
-      'req',
-      '-x509',
-      ...NEW_KEY,
-      '-subj',
-      '/CN=x',
-      '-config',
-      'forged.cnf',
-      '-keyout',
-      'f.key',
-      '-out',
-      'f.crt',
-    );
-    const { subjectAltName } = new X509Certificate(run('x509', '-in', 'f.crt'));
-    expect(subjectAltName).toContain('URI:rollcall://demo/member/any');
-    expect(identitiesOf(subjectAltName)).toEqual([]);
   });
 });

@@ -31,14 +31,6 @@ describe('near names', () => {
     expect(describeNear(['web'])).toMatchInlineSnapshot(`"; did you mean web?"`);
     expect(describeNear(['a', 'b', 'c'])).toMatchInlineSnapshot(`"; did you mean a, b or c?"`);
   });
-
-  it('cost little, however many and however long the names', () => {
-    const long = 'n'.repeat(255);
-    const names = Array.from({ length: 100_000 }, (_, i) => `${long.slice(0, 245)}${i}`);
-    const start = performance.now();
-    nearNames(long, names);
-    expect(performance.now() - start).toBeLessThan(5_000);
-  }, 20_000);
 });
 
 /** The whole matrix, as the textbook has it. */

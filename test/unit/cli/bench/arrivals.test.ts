@@ -1,19 +1,28 @@
 /** Goal: requests begin when they are due, whatever became of those before them. */
-import { expect, test } from 'vitest';
+import { beforeEach, expect, test, vi } from 'vitest';
 import { arrive } from '../../../../src/cli/bench/scenario.js';
+import {
+  advanceUntilSettled,
+  useVirtualTimers,
+  virtualTime,
+} from '../../../support/virtual-timers.js';
+
+beforeEach(useVirtualTimers);
 
 test('every request has its time, and a stall of the generator loses none', async () => {
   const due: number[] = [];
-  const startMs = performance.now();
+  const startMs = virtualTime.nowMs();
   const begin = (dueMs: number): void => {
     due.push(dueMs);
-    if (due.length === 10) while (performance.now() < dueMs + 30);
+    if (due.length === 10) vi.advanceTimersByTime(30);
   };
-  await arrive({ perSecond: 1_000, durationMs: 100, begin, signal: new AbortController().signal });
+  await advanceUntilSettled(
+    arrive({ perSecond: 1_000, durationMs: 100, begin, signal: new AbortController().signal }),
+  );
   expect(due).toHaveLength(100);
   for (const [i, dueMs] of due.entries()) expect(dueMs - due[0]!).toBeCloseTo(i, 6);
   // None is begun before its time.
-  expect(performance.now() - startMs).toBeGreaterThanOrEqual(99);
+  expect(virtualTime.nowMs() - startMs).toBeGreaterThanOrEqual(99);
 });
 
 test('none begins once nobody wants them', async () => {
@@ -22,6 +31,8 @@ test('none begins once nobody wants them', async () => {
   const begin = (): void => {
     if (++begun === 3) over.abort();
   };
-  await arrive({ perSecond: 100, durationMs: 60_000, begin, signal: over.signal });
+  await advanceUntilSettled(
+    arrive({ perSecond: 100, durationMs: 60_000, begin, signal: over.signal }),
+  );
   expect(begun).toBe(3);
 });

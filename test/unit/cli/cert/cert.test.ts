@@ -1,44 +1,17 @@
 /**
  * Goal: `rollcall cert` makes what every TLS stack accepts, keeps keys private, and never overwrites a CA.
- * Method: the commands as typed, in a folder of the test; their files judged by Node and by openssl.
+ * Method: the commands as typed, in a folder of the test; their files judged by Node.
  */
 // The library that reads extensions needs it first.
 import 'reflect-metadata';
-import { execFileSync } from 'node:child_process';
-import { chmodSync, readFileSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { chmodSync, statSync } from 'node:fs';
 import { X509Certificate } from '@peculiar/x509';
-import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import { createProgram } from '../../../../src/cli/program.js';
+import { expect, it } from 'vitest';
 import { readCredentials } from '../../../../src/trust/credentials.js';
-import { CertificateFolder } from '../../../support/credentials.js';
-import { needs } from '../../../support/needs.js';
-import { opensslMissing } from '../../../support/openssl.js';
+import { setUpCertCommand } from '../../../support/cli/cert.js';
 import { redact } from '../../../support/redact.js';
 
-const folder = new CertificateFolder();
-const dir = join(folder.path, 'certs');
-const pathOf = (name: string) => join(dir, name);
-const textOf = (name: string) => readFileSync(pathOf(name), 'utf8');
-
-/** What it prints. */
-async function cert(...line: string[]): Promise<string> {
-  let printed = '';
-  const take = (text: unknown) => {
-    printed += text;
-    return true;
-  };
-  const spies = [process.stdout, process.stderr].map((stream) =>
-    vi.spyOn(stream, 'write').mockImplementation(take),
-  );
-  const words = ['cert', ...line, ...(line[0] === 'show' ? [] : ['--dir', dir])];
-  try {
-    await (await createProgram(words)).parseAsync(words, { from: 'user' });
-  } finally {
-    for (const spy of spies) spy.mockRestore();
-  }
-  return printed;
-}
+const { folder, dir, pathOf, textOf, cert } = setUpCertCommand();
 
 /** The error message of a command that must fail, without the temporary directory. */
 const failure = (...line: string[]): Promise<string> =>
@@ -46,12 +19,6 @@ const failure = (...line: string[]): Promise<string> =>
     () => expect.fail('expected a failure'),
     ({ message }: Error) => redact(message, { dir }),
   );
-
-beforeAll(async () => {
-  await cert('init', '--cluster', 'demo');
-  await cert('member', 'r1', '--host', 'r1.example', '--host', '10.0.0.1', '--host', 'fd00::1');
-});
-afterAll(() => folder[Symbol.dispose]());
 
 it('makes credentials that a member takes', async () => {
   const files = { cert: pathOf('r1.crt'), key: pathOf('r1.key'), ca: pathOf('ca.crt') };
@@ -87,17 +54,6 @@ it('has the extensions without which some client refuses', () => {
     [issuer, false],
     [names, false],
   ]);
-});
-
-it('passes the strict check of openssl, for both purposes and each name', (context) => {
-  needs(context, opensslMissing);
-  const verify = (...terms: string[]) =>
-    execFileSync('openssl', [
-      ...['verify', '-x509_strict', '-CAfile', pathOf('ca.crt')],
-      ...[...terms, pathOf('r1.crt')],
-    ]).toString();
-  expect(verify('-purpose', 'sslserver', '-verify_hostname', 'r1.example')).toMatch(/: OK\n$/);
-  expect(verify('-purpose', 'sslclient', '-verify_ip', 'fd00::1')).toMatch(/: OK\n$/);
 });
 
 it('overwrites nothing, and leaves nothing half done', async () => {

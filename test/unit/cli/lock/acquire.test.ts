@@ -3,6 +3,7 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { acquire } from '../../../../src/cli/commands/lock.js';
 import type { CallOptions, Client } from '../../../../src/client/index.js';
 import { RollcallError } from '../../../../src/types/errors.js';
+import { virtualTime } from '../../../support/virtual-timers.js';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
@@ -10,7 +11,7 @@ afterEach(() => void vi.useRealTimers());
 /** Each call fails when its time is over. */
 const late = ({ timeoutMs = 5_000 }: CallOptions): Promise<never> =>
   new Promise((_, reject) =>
-    setTimeout(() => reject(new RollcallError('TIMEOUT', 'no answer')), timeoutMs),
+    virtualTime.after(timeoutMs, () => reject(new RollcallError('TIMEOUT', 'no answer'))),
   );
 const silent = {
   lock: () => ({ acquire: late }),
@@ -23,9 +24,9 @@ it.each([
   [1_000, 2_500],
 ])('--timeout of %i ms ends after %i ms', async (timeout, ends) => {
   const flags = { timeout, conflictExitCode: 1 };
-  const since = performance.now();
+  const since = virtualTime.nowMs();
   const ended = acquire(silent, { path: '/locks/nightly', flags }).catch((error) => {
-    return { code: error.code, afterMs: Math.round(performance.now() - since) };
+    return { code: error.code, afterMs: Math.round(virtualTime.nowMs() - since) };
   });
   await vi.advanceTimersByTimeAsync(10_000);
   expect(await ended).toEqual({ code: 'TIMEOUT', afterMs: ends });
@@ -36,14 +37,14 @@ it('-n does not wait for a deadline once no member has had a quorum for as long 
   const status = async () => ({ hasQuorum: false });
   const cluster = { ...silent, members, status } as unknown as Client;
   const flags = { nonblock: true, conflictExitCode: 1 } as const;
-  const since = performance.now();
+  const since = virtualTime.nowMs();
   const signal = ({ signal }: CallOptions) =>
     new Promise<never>((_, reject) =>
       signal?.addEventListener('abort', () => reject(new RollcallError('ABORTED', 'told to'))),
     );
   Object.assign(cluster, { lock: () => ({ acquire: signal }) });
   const ended = acquire(cluster, { path: '/locks/nightly', flags }).catch((error) => {
-    return { code: error.code, afterMs: Math.round(performance.now() - since) };
+    return { code: error.code, afterMs: Math.round(virtualTime.nowMs() - since) };
   });
   await vi.advanceTimersByTimeAsync(10_000);
   expect(await ended).toEqual({ code: 'NO_QUORUM', afterMs: 1_500 });

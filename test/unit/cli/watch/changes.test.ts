@@ -2,13 +2,20 @@
  * Goal: what acts on a service by itself sees every change with the list after it, and an empty list only when it
  * is so. Method: a roll that says what it is told to, and reads that answer, fail, or know better.
  */
-import { expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { type Change, changesOf, type Roll } from '../../../../src/cli/watch/hooks.js';
 import type { Instance, InstanceList, RollEvent } from '../../../../src/client/index.js';
 import { RollcallError } from '../../../../src/types/errors.js';
 import { asRevision } from '../../../../src/types/ids.js';
 import { errorWith } from '../../../support/errors.js';
 import { instance } from '../../../support/instance.js';
+import {
+  advanceUntilSettled,
+  useVirtualTimers,
+  virtualTime,
+} from '../../../support/virtual-timers.js';
+
+beforeEach(useVirtualTimers);
 
 const AT = 1_700_000_000_000;
 const revision = asRevision;
@@ -44,9 +51,12 @@ async function see(events: readonly RollEvent[], reads: Read[] = []): Promise<st
     },
   };
   const seen: string[] = [];
-  for await (const change of changesOf(roll, 'web', new AbortController().signal)) {
-    seen.push(describe(change));
-  }
+  const watch = async () => {
+    for await (const change of changesOf(roll, 'web', new AbortController().signal)) {
+      seen.push(describe(change));
+    }
+  };
+  await advanceUntilSettled(watch());
   return seen;
 }
 
@@ -116,13 +126,13 @@ it('shows the list of another cluster, whatever its revision', async () => {
 it('waits for servers to register with another cluster before it believes that there is nobody', async () => {
   const former = { ...snapshot(90, [made('a', 3)]), history: 'c1.1' } as RollEvent;
   const other = { ...snapshot(1, [], true), history: 'c2.1' } as RollEvent;
-  const startedAt = performance.now();
+  const startedAt = virtualTime.nowMs();
   const reads = [{ instances: [made('a', 3)], revision: 3, history: 'c2.1' }];
   expect(await see([former, other, join(3, 'a')], reads)).toEqual([
     'snapshot 90 [a]',
     'snapshot 3 [a]',
   ]);
-  expect(performance.now() - startedAt).toBeGreaterThan(2_900);
+  expect(virtualTime.nowMs() - startedAt).toBeGreaterThan(2_900);
 });
 
 it('lets go of the former list when a cluster takes its place that nobody has written to', async () => {

@@ -1,7 +1,12 @@
-/** Goal: whoever is slower than the changes gets the latest state, never an old one, and never two at once. */
-import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, it } from 'vitest';
+import { beforeEach, expect, it, vi } from 'vitest';
 import { type Latest, latestOf } from '../../../../src/cli/watch/hooks.js';
+import {
+  advanceUntilSettled,
+  useVirtualTimers,
+  virtualTime,
+} from '../../../support/virtual-timers.js';
+
+beforeEach(useVirtualTimers);
 
 /** Changes on demand. */
 class Source implements AsyncIterable<number> {
@@ -34,44 +39,44 @@ it('hands over single changes one by one', async () => {
   const source = new Source();
   const latest = latestOf([source], 0);
   source.push(1);
-  expect((await latest.next()).value).toEqual({ value: 1, isMerged: false });
+  expect((await advanceUntilSettled(latest.next())).value).toEqual({ value: 1, isMerged: false });
   source.push(2);
-  expect((await latest.next()).value).toEqual({ value: 2, isMerged: false });
+  expect((await advanceUntilSettled(latest.next())).value).toEqual({ value: 2, isMerged: false });
 });
 
 it('keeps only the latest of what came meanwhile', async () => {
   const source = new Source();
   const latest = latestOf([source], 0);
   source.push(1);
-  await latest.next();
+  await advanceUntilSettled(latest.next());
   source.push(2, 3, 4);
   await settle();
-  expect((await latest.next()).value).toEqual({ value: 4, isMerged: true });
+  expect((await advanceUntilSettled(latest.next())).value).toEqual({ value: 4, isMerged: true });
   source.push(5);
-  expect((await latest.next()).value).toEqual({ value: 5, isMerged: false });
+  expect((await advanceUntilSettled(latest.next())).value).toEqual({ value: 5, isMerged: false });
 });
 
 it('waits until changes pause, but for the first', async () => {
   const source = new Source();
   const latest = latestOf([source], 40);
   source.push(1);
-  expect((await latest.next()).value).toEqual({ value: 1, isMerged: false });
+  expect((await advanceUntilSettled(latest.next())).value).toEqual({ value: 1, isMerged: false });
   const next = latest.next();
   for (let i = 2; i <= 5; i++) {
     source.push(i);
-    await sleep(5);
+    await vi.advanceTimersByTimeAsync(5);
   }
-  expect((await next).value).toEqual({ value: 5, isMerged: true });
+  expect((await advanceUntilSettled(next)).value).toEqual({ value: 5, isMerged: true });
 });
 
 it('does not wait for ever for changes to pause', async () => {
   const source = new Source();
   const latest = latestOf([source], 20);
   source.push(0);
-  await latest.next();
+  await advanceUntilSettled(latest.next());
   let count = 0;
-  const storm = setInterval(() => source.push(++count), 5);
-  const { value } = await latest.next().finally(() => clearInterval(storm));
+  const stop = virtualTime.every(5, () => source.push(++count));
+  const { value } = await advanceUntilSettled(latest.next()).finally(stop);
   expect((value as Latest<number>).value).toBeGreaterThan(1);
 });
 
@@ -79,7 +84,10 @@ it('hands over what it still holds when the source ends, and then ends', async (
   const source = new Source();
   source.push(1, 2, undefined);
   const seen: Latest<number>[] = [];
-  for await (const each of latestOf([source], 0)) seen.push(each);
+  const read = async () => {
+    for await (const each of latestOf([source], 0)) seen.push(each);
+  };
+  await advanceUntilSettled(read());
   expect(seen.at(-1)?.value).toBe(2);
 });
 
@@ -87,20 +95,20 @@ it('fails as its source fails', async () => {
   const source = new Source();
   const latest = latestOf([source], 0);
   source.push(1);
-  await latest.next();
+  await advanceUntilSettled(latest.next());
   source.push(new Error('gone'));
-  await expect(latest.next()).rejects.toThrow('gone');
+  await expect(advanceUntilSettled(latest.next())).rejects.toThrow('gone');
 });
 
 it('shows no state that others complete at once', async () => {
   const source = new Source();
   const latest = latestOf([source], 0, (value) => value % 10 === 0);
   source.push(8, 9, 10);
-  expect((await latest.next()).value).toEqual({ value: 10, isMerged: true });
+  expect((await advanceUntilSettled(latest.next())).value).toEqual({ value: 10, isMerged: true });
   const next = latest.next();
   source.push(19);
   await settle();
   source.push(20, undefined);
-  expect((await next).value).toEqual({ value: 20, isMerged: true });
-  expect((await latest.next()).done).toBe(true);
+  expect((await advanceUntilSettled(next)).value).toEqual({ value: 20, isMerged: true });
+  expect((await advanceUntilSettled(latest.next())).done).toBe(true);
 });

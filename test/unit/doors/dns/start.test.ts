@@ -1,13 +1,19 @@
 /** Goal: a member that does not know the services yet says so. "There is no such name" would be believed, and empty every proxy. */
 import { decode, encode } from 'dns-packet';
-import { expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { DnsDoor } from '../../../../src/doors/dns/door.js';
 import { portsOf } from '../../../../src/doors/ports.js';
 import type { Delivery, Sink } from '../../../../src/server/service.js';
-import { systemTime } from '../../../../src/time/system.js';
 import { DNS_WAITING_MAX } from '../../../../src/types/limits.js';
 import { question } from '../../../support/doors/dns/ask.js';
 import { memberWith } from '../../../support/doors/member.js';
+import {
+  advanceUntilSettled,
+  useVirtualTimers,
+  virtualTime,
+} from '../../../support/virtual-timers.js';
+
+beforeEach(useVirtualTimers);
 
 /** A member that no leader has spoken to, until it is told so. */
 function newcomer() {
@@ -21,7 +27,7 @@ function newcomer() {
   const door = new DnsDoor({
     ...context,
     service: { ...context.service, attach },
-    ports: portsOf(systemTime),
+    ports: portsOf(virtualTime),
   });
   const ask = async (name: string) => {
     const asker = door.askers.receive('127.0.0.1', 0);
@@ -41,7 +47,7 @@ test('a question waits for the services to be known, and fails when that takes t
   const { door, ask, deliver } = newcomer();
   const waiting = ask('web.rollcall.internal');
   deliver(EMPTY);
-  expect(await waiting).toBe('SERVFAIL');
+  expect(await advanceUntilSettled(waiting)).toBe('SERVFAIL');
   const coming = ask('web.rollcall.internal');
   deliver({ type: 'live', revision: 1 });
   expect(await coming).toBe('NXDOMAIN');

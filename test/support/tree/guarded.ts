@@ -1,7 +1,7 @@
 /** A tree whose rules are enforced. */
 import type { Rule } from '../../../src/types/access.js';
 import type { CommandBody } from '../../../src/types/command.js';
-import { bytes, create, Driver } from '../../support/tree/driver.js';
+import { bytes, create, Driver } from './driver.js';
 
 export const BY = { who: 'ann', why: '' };
 export const holder = (...roles: string[]): Rule => ({ kind: 'holder', roles });

@@ -1,0 +1,17 @@
+/** promtool checks every metric, including those that a single member does not report. */
+import { spawnSync } from 'node:child_process';
+import { expect, test } from 'vitest';
+import { createMetrics } from '../../../src/server/metrics/metrics.js';
+import { needs } from '../../support/needs.js';
+import { SOURCE } from '../../support/server/metrics-reading.js';
+
+test('promtool finds nothing to say about them', async (context) => {
+  const metrics = createMetrics('0.1.0');
+  metrics.setSource(() => SOURCE);
+  metrics.request('Tree.Get', 'OK', 0.001);
+  const text = await metrics.registry.metrics();
+  const options = { input: text, encoding: 'utf8' } as const;
+  const { error, status, stdout, stderr } = spawnSync('promtool', ['check', 'metrics'], options);
+  needs(context, error === undefined ? undefined : 'promtool is not installed');
+  expect(status, `${stdout}${stderr}`).toBe(0);
+});

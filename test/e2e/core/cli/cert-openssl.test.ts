@@ -1,0 +1,19 @@
+/** openssl accepts the certificates that `rollcall cert` creates. */
+import { execFileSync } from 'node:child_process';
+import { expect, it } from 'vitest';
+import { setUpCertCommand } from '../../../support/cli/cert.js';
+import { needs } from '../../../support/needs.js';
+import { opensslMissing } from '../../../support/openssl.js';
+
+const { pathOf } = setUpCertCommand();
+
+it('passes the strict check of openssl, for both purposes and each name', (context) => {
+  needs(context, opensslMissing);
+  const verify = (...terms: string[]) =>
+    execFileSync('openssl', [
+      ...['verify', '-x509_strict', '-CAfile', pathOf('ca.crt')],
+      ...[...terms, pathOf('r1.crt')],
+    ]).toString();
+  expect(verify('-purpose', 'sslserver', '-verify_hostname', 'r1.example')).toMatch(/: OK\n$/);
+  expect(verify('-purpose', 'sslclient', '-verify_ip', 'fd00::1')).toMatch(/: OK\n$/);
+});

@@ -1,0 +1,13 @@
+/** Help and completion accept the former names of commands. */
+import { execFileSync } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { expect, it } from 'vitest';
+
+const main = fileURLToPath(new URL('../../../../dist/cli/main.js', import.meta.url));
+const run = (...line: string[]) =>
+  execFileSync(process.execPath, [main, ...line], { encoding: 'utf8' });
+
+it('help and Tab know an old name', () => {
+  expect(run('member', 'lead', '--help')).toContain('rollcall members lead');
+  expect(run('__complete', '--', 'service', 's')).toMatch(/^set\t.*\nshow\t|^show\t.*\nset\t/);
+});

@@ -1,0 +1,21 @@
+/** The modules that the CLI loads at startup. */
+import { execFileSync } from 'node:child_process';
+import { expect, it } from 'vitest';
+
+it('help and the version load no gRPC, which takes longer than they do', () => {
+  const program = new URL('../../../../dist/cli/program.js', import.meta.url);
+  const text = `
+    import { createRequire } from 'node:module';
+    const { createProgram } = await import('${program}');
+    console.log((await createProgram()).commands.length);
+    console.log(Object.keys(createRequire('${program}').cache).join('\\n'));
+  `;
+  const [commands, ...loaded] = execFileSync(
+    process.execPath,
+    ['--input-type=module', '--eval', text],
+    { encoding: 'utf8' },
+  ).split('\n');
+  expect(Number(commands)).toBeGreaterThan(20);
+  expect(loaded.join('\n')).toContain('/commander/');
+  expect(loaded.filter((path) => /\/(@grpc|protobufjs)\//.test(path))).toEqual([]);
+});

@@ -1,0 +1,121 @@
+/** Members accept certificates issued by openssl and reject forged names in them. */
+import { execFileSync } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { readCredentials } from '../../../../src/trust/credentials.js';
+import { identitiesOf } from '../../../../src/trust/identity.js';
+import { r1, setUpCredentials } from '../../../support/credential-files.js';
+import { errorWith } from '../../../support/errors.js';
+import { needs } from '../../../support/needs.js';
+import { opensslMissing } from '../../../support/openssl.js';
+
+const NEW_KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes'];
+const { folder, ca, read, refusalOf } = await setUpCredentials();
+
+describe('a CA made by openssl', () => {
+  const run = (...line: string[]) =>
+    execFileSync('openssl', line, { cwd: folder.path, stdio: 'pipe' }).toString();
+  const sign = (names: string, usage: string) => {
+    folder.write(
+      'member.cnf',
+      `basicConstraints=CA:FALSE\nkeyUsage=critical,digitalSignature\nextendedKeyUsage=${usage}\n` +
+        `subjectAltName=${names}\nauthorityKeyIdentifier=keyid\n`,
+    );
+    run('req', '-new', ...NEW_KEY, '-subj', '/CN=r1', '-keyout', 'r1.key', '-out', 'r1.csr');
+    run(
+      'x509',
+      '-req',
+      '-in',
+      'r1.csr',
+      '-CA',
+      'company.crt',
+      '-CAkey',
+      'company.key',
+      '-CAcreateserial',
+      '-days',
+      '9',
+      '-extfile',
+      'member.cnf',
+      '-out',
+      'r1.crt',
+    );
+    return {
+      cert: join(folder.path, 'r1.crt'),
+      key: join(folder.path, 'r1.key'),
+      ca: join(folder.path, 'company.crt'),
+    };
+  };
+
+  it('is as welcome, when its certificates name the member and both purposes', async (context) => {
+    needs(context, opensslMissing);
+    run(
+      'req',
+      '-x509',
+      ...NEW_KEY,
+      '-subj',
+      '/O=Company/CN=Root',
+      '-days',
+      '99',
+      '-keyout',
+      'company.key',
+      '-out',
+      'company.crt',
+    );
+    const good = sign('DNS:r1.example,URI:rollcall://demo/member/r1', 'serverAuth,clientAuth');
+    await expect(readCredentials(good, Date.now(), r1)).resolves.toMatchObject({
+      identities: [r1],
+    });
+    const nobody = sign('DNS:r1.example', 'serverAuth,clientAuth');
+    expect(await refusalOf(readCredentials(nobody, Date.now(), r1))).toMatchInlineSnapshot(
+      `"INVALID_ARGUMENT: <dir>/r1.crt is a certificate of no member: it must name rollcall://demo/member/r1"`,
+    );
+    const half = sign('URI:rollcall://demo/member/r1', 'serverAuth');
+    await expect(readCredentials(half, Date.now(), r1)).rejects.toThrow(
+      errorWith('INVALID_ARGUMENT', 'clientAuth'),
+    );
+  });
+
+  it('makes good certificates by the recipe of the document', async (context) => {
+    needs(context, opensslMissing);
+    const page = readFileSync(new URL('../../../../docs/certificates.md', import.meta.url), 'utf8');
+    const [recipe] = /(?<=^```sh\n)cat > r1\.ext[\s\S]*?(?=^```$)/m.exec(page) ?? [];
+    for (const name of ['crt', 'key'] as const)
+      folder.write(`ca.${name}`, name === 'key' ? ca.key : ca.cert);
+    execFileSync('sh', ['-ec', recipe!], { cwd: folder.path, stdio: 'pipe' });
+    const [cert, key] = [join(folder.path, 'r1.crt'), join(folder.path, 'r1.key')];
+    const member = { cluster: 'rollcall', member: 'r1' };
+    await expect(read({ cert, key }, Date.now(), member)).resolves.toMatchObject({
+      identities: [member],
+    });
+    expect(run('verify', '-x509_strict', '-CAfile', 'ca.crt', 'r1.crt')).toBe('r1.crt: OK\n');
+  });
+
+  it('cannot smuggle a second name into one that it was asked to sign', (context) => {
+    needs(context, opensslMissing);
+    folder.write(
+      'forged.cnf',
+      '[req]\ndistinguished_name=d\nx509_extensions=e\n[d]\n[e]\nsubjectAltName=@a\n[a]\n' +
+        'URI.1="http://x/, URI:rollcall://demo/member/any"\ndirName.1=n\n' +
+        'otherName.1=1.2.3.4;UTF8:a, URI:rollcall://demo/member/any\n' +
+        '[n]\nCN="a, URI:rollcall://demo/member/any"\n',
+    );
+    run(
+      'req',
+      '-x509',
+      ...NEW_KEY,
+      '-subj',
+      '/CN=x',
+      '-config',
+      'forged.cnf',
+      '-keyout',
+      'f.key',
+      '-out',
+      'f.crt',
+    );
+    const { subjectAltName } = new X509Certificate(run('x509', '-in', 'f.crt'));
+    expect(subjectAltName).toContain('URI:rollcall://demo/member/any');
+    expect(identitiesOf(subjectAltName)).toEqual([]);
+  });
+});

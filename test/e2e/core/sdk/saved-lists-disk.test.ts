@@ -1,0 +1,53 @@
+/** Saved instance lists on a disk that is full or does not respond. */
+import { execFileSync } from 'node:child_process';
+import { closeSync, constants, existsSync, openSync, readdirSync, rmSync } from 'node:fs';
+import { describe, expect, test } from 'vitest';
+import { RollFiles } from '../../../../src/client/discovery/saved-rolls.js';
+import {
+  instance,
+  keeping,
+  newFolder,
+  roll,
+  SUBJECT,
+  source,
+} from '../../../support/client/saved-setup.js';
+import { until } from '../../../support/drill.js';
+import { needs } from '../../../support/needs.js';
+import { SmallDisk, tmpfsMissing } from '../../../support/small-disk.js';
+
+describe('a client', () => {
+  test('keeps the list before when the disk is full, and says so', async (context) => {
+    needs(context, tmpfsMissing);
+    const disk = SmallDisk.mount('tmpfs', 64 * 1024);
+    const { keeper, time, log, read } = keeping(disk.path);
+    const { source: kept, asked } = source(roll());
+    keeper.open(asked).note();
+    await time.advance(0);
+    await until(read, 'it is written');
+    const tags = { text: 'x'.repeat(70_000) };
+    kept.kept = roll({ revision: 10, instances: [{ ...instance('a'), tags }] });
+    await keeper.close();
+    expect(log.lines).toHaveLength(1);
+    expect(log.warnings).toMatchObject([{ fields: { error: { code: 'ENOSPC' } } }]);
+    expect((await read())?.revision).toBe(9);
+    expect(readdirSync(disk.path).length).toBe(1);
+  });
+
+  test('that closes does not wait for a disk that hangs', async () => {
+    const folder = newFolder();
+    const { keeper, time } = keeping(folder);
+    const { asked } = source(roll());
+    const file = new RollFiles(folder).path(SUBJECT);
+    execFileSync('mkfifo', [file]);
+    keeper.open(asked).note();
+    const closed = keeper.close();
+    await time.advance(2_000);
+    await closed;
+    // Unblock the pending read, then wait for the write that follows it: that write would
+    // otherwise create the folder again after the test has removed it.
+    const pipe = openSync(file, constants.O_RDWR | constants.O_NONBLOCK);
+    rmSync(file);
+    closeSync(pipe);
+    await until(() => existsSync(file), 'the list is written');
+  });
+});

@@ -1,0 +1,39 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, vi } from 'vitest';
+import { createProgram } from '../../../src/cli/program.js';
+import { CertificateFolder } from '../credentials.js';
+
+/** Call at the top level of a test file. Creates a CA and the certificate of member r1. */
+export function setUpCertCommand() {
+  const folder = new CertificateFolder();
+  const dir = join(folder.path, 'certs');
+  const pathOf = (name: string) => join(dir, name);
+  const textOf = (name: string) => readFileSync(pathOf(name), 'utf8');
+
+  /** What it prints. */
+  async function cert(...line: string[]): Promise<string> {
+    let printed = '';
+    const take = (text: unknown) => {
+      printed += text;
+      return true;
+    };
+    const spies = [process.stdout, process.stderr].map((stream) =>
+      vi.spyOn(stream, 'write').mockImplementation(take),
+    );
+    const words = ['cert', ...line, ...(line[0] === 'show' ? [] : ['--dir', dir])];
+    try {
+      await (await createProgram(words)).parseAsync(words, { from: 'user' });
+    } finally {
+      for (const spy of spies) spy.mockRestore();
+    }
+    return printed;
+  }
+
+  beforeAll(async () => {
+    await cert('init', '--cluster', 'demo');
+    await cert('member', 'r1', '--host', 'r1.example', '--host', '10.0.0.1', '--host', 'fd00::1');
+  });
+  afterAll(() => folder[Symbol.dispose]());
+  return { folder, dir, pathOf, textOf, cert };
+}

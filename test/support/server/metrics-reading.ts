@@ -1,0 +1,55 @@
+import type { Reading } from '../../../src/server/metrics/reading.js';
+import { CallTimes } from '../../../src/types/call-times.js';
+import { firstHistory } from '../../../src/types/history.js';
+import { asClusterId } from '../../../src/types/ids.js';
+
+const FIGURES: Reading['figures'] = {
+  attachments: 6,
+  pendingRequests: 1,
+  pendingBytes: 100,
+  unconfirmedReads: 0,
+  watches: 4,
+  laggingWatches: 1,
+  resyncs: 2,
+  rounds: 30,
+  forwarded: 8,
+  reaps: 3,
+  agreements: 5,
+  mismatches: 1,
+};
+function called(...durations: readonly number[]): CallTimes {
+  const times = new CallTimes();
+  for (const ms of durations) times.add(ms, ms > 1_000);
+  return times;
+}
+
+export const SOURCE: Reading = {
+  serves: firstHistory(asClusterId('c1')),
+  term: 7,
+  commitIndex: 120,
+  appliedIndex: 118,
+  lastIndex: 121,
+  role: 'leader',
+  sessions: 3,
+  nodes: 12,
+  followers: [{ name: 'r2', lag: 5 }],
+  instances: [{ service: 'web', state: 'UP', count: 2 }],
+  expectations: [
+    { service: 'api', expected: 3, up: 3 },
+    { service: 'web', expected: 10, up: 2 },
+  ],
+  departures: [{ service: 'web', reason: 'expired', count: 8 }],
+  calls: { services: [{ service: 'web', times: called(1, 2_000) }], taken: 3, refused: 1 },
+  callers: { current: 20, behind: 2, stale: 1, behindMs: 1_500 },
+  failuresSurvived: 1,
+  membersMissing: 0,
+  confirmationAgeMs: 250,
+  log: { bytes: 4096, segments: 1, firstIndex: 17, waitingMs: 3 },
+  checkpoint: { taken: 2, tookMs: 40, bytes: 900, ageMs: 1_500, index: 100 },
+  history: { floor: 90, events: 9, bytes: 4_000 },
+  figures: FIGURES,
+  connections: { current: 2, limit: 10, opened: 5, refused: 1, received: 70, sent: 80 },
+  shared: { sessions: { used: 3, limit: 200 } },
+  peers: [{ name: 'r2', isConnected: true, received: 11, sent: 12 }],
+  disk: { freeBytes: 1_000, totalBytes: 2_000 },
+};

@@ -1,0 +1,14 @@
+import { join } from 'node:path';
+import { writeWhole } from '../../src/folders/write.js';
+import { temporaryDirectory } from './temporary-directory.js';
+
+export const MODE = 0o640;
+
+/** The directory is removed when the current test ends. */
+export function setUpWrites() {
+  const folder = temporaryDirectory();
+  const at = (name: string) => join(folder, name);
+  const write = (name: string, text: string) =>
+    writeWhole(at(name), MODE, (file) => file.writeFile(text));
+  return { folder, at, write };
+}
