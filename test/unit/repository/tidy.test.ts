@@ -62,7 +62,14 @@ function read(folder: string): Map<string, string> {
 
 const src = new Map([...read('src')].filter(([path]) => !path.startsWith('src/gen/')));
 /** Standalone programs. They follow the same size and header rules as `src`. */
-const PROGRAM_FOLDERS = ['scripts', 'docs/examples', 'cluster/grafana', 'test/bench', 'test/tools'];
+const PROGRAM_FOLDERS = [
+  '.ci',
+  'scripts',
+  'docs/examples',
+  'cluster/grafana',
+  'test/bench',
+  'test/tools',
+];
 const programs = new Map(PROGRAM_FOLDERS.flatMap((folder) => [...read(folder)]));
 const tests = new Map([...read('test')].filter(([path]) => !programs.has(path)));
 const all = new Map([...src, ...tests, ...programs]);

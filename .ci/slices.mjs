@@ -1,0 +1,107 @@
+/**
+ * The slices of the test suite that CI runs in rotation, one for each commit, and the tools that
+ * each needs. `node .ci/slices.mjs [SLICE]` prints the slice of this commit, or the named one, as
+ * three lines for .ci/run: the arguments of the test runner, Debian packages, and PyPI packages.
+ */
+import { fileURLToPath } from 'node:url';
+import { commitSeed } from '../test/tiers.mjs';
+
+const PYTHON_GRPC = ['python3-grpcio', 'python3-grpc-tools'];
+const GO_GRPC = [
+  'golang-go',
+  'protoc-gen-go',
+  'protoc-gen-go-grpc',
+  'golang-google-grpc-dev',
+  'golang-google-protobuf-dev',
+  'golang-github-golang-protobuf-1-5-dev',
+];
+const JAVA = ['default-jdk-headless', 'maven'];
+const JAVA_GRPC = [
+  'protobuf-compiler-grpc-java-plugin',
+  'libgrpc-java',
+  'libprotobuf-java',
+  'libnetty-java',
+  'libnetty-tcnative-jni',
+  'libperfmark-java',
+  'libgeronimo-annotation-1.3-spec-java',
+  'libgoogle-gson-java',
+];
+const ZOOKEEPER = [
+  'zookeeper',
+  'libzookeeper-java',
+  'libcurator-recipes-java',
+  'libcurator-discovery-java',
+  'python3-kazoo',
+  'libzookeeper-mt-dev',
+  'gcc',
+];
+
+/**
+ * Each slice is a folder below test/ and takes at most about eight minutes; a longer folder is
+ * divided into `shards`. The packages of the e2e core set (.ci/run) are always installed.
+ */
+export const SLICES = {
+  'e2e/cli': {},
+  'e2e/cluster': { debian: [...ZOOKEEPER, ...JAVA, ...PYTHON_GRPC] },
+  'e2e/diagnostics': { debian: ['iproute2'] },
+  'e2e/examples': { debian: ['redis-server', 'iproute2', 'iputils-arping'] },
+  'e2e/sdk': { debian: ['iproute2'] },
+  'e2e/ui': { debian: ['nginx-light'] },
+  'compat/consul': { debian: ['golang-go'] },
+  'compat/eureka': { debian: [...JAVA, 'prometheus'] },
+  'compat/kubernetes': { debian: ['iproute2'], pypi: ['kubernetes-validate==1.37.0'] },
+  'compat/languages': {
+    debian: ['zsh', 'fish', 'protobuf-compiler', ...PYTHON_GRPC, ...GO_GRPC, ...JAVA, ...JAVA_GRPC],
+  },
+  'compat/monitoring': {
+    debian: ['prometheus', 'prometheus-alertmanager', 'prometheus-node-exporter'],
+  },
+  'compat/node': {},
+  'compat/packages': {},
+  'compat/proxies': { debian: ['haproxy', 'nginx-light', 'caddy', 'bind9-dnsutils'] },
+  'compat/zookeeper': { debian: [...ZOOKEEPER, ...JAVA] },
+  'robustness/disks': { debian: ['iproute2'] },
+  'robustness/fuzz': {},
+  'robustness/load': {},
+  'robustness/model-check': {},
+  'robustness/network': {},
+  'robustness/processes': { debian: ['iproute2'] },
+  'robustness/recovery': { debian: PYTHON_GRPC },
+  'robustness/simulation': {},
+  'robustness/soak': {},
+  'robustness/storage': {},
+};
+
+/** Folders that are no slice: CI always runs the first, and a single test of the second can exceed its budget. */
+export const NOT_SLICED = ['e2e/core', 'robustness/planted-bugs'];
+
+/** The rotation: each shard of a folder is an entry of its own. */
+function listSlices() {
+  return Object.entries(SLICES).flatMap(([folder, { shards = 1, debian = [], pypi = [] }]) =>
+    Array.from({ length: shards }, (_, i) => ({
+      name: shards === 1 ? folder : `${folder}:${i + 1}`,
+      args: [`test/${folder}/`, ...(shards === 1 ? [] : ['--shard', `${i + 1}/${shards}`])],
+      debian,
+      pypi,
+    })),
+  );
+}
+
+function printSlice(wanted) {
+  const slices = listSlices();
+  const slice =
+    wanted === undefined
+      ? slices[commitSeed() % slices.length]
+      : slices.find(({ name }) => name === wanted);
+  if (slice === undefined) {
+    const names = slices.map(({ name }) => name).join(', ');
+    process.stderr.write(`ci: unknown slice "${wanted}": use one of ${names}\n`);
+    return 2;
+  }
+  for (const words of [slice.args, slice.debian, slice.pypi])
+    process.stdout.write(`${words.join(' ')}\n`);
+  return 0;
+}
+
+if (process.argv[1] === fileURLToPath(import.meta.url))
+  process.exitCode = printSlice(process.argv[2]);

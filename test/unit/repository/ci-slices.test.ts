@@ -1,0 +1,11 @@
+/** CI must reach every test: a suite without a slice would never run before a release. */
+import { readdirSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { NOT_SLICED, SLICES } from '../../../.ci/slices.mjs';
+
+test('every entry of test/e2e, test/compat and test/robustness is a slice or a listed exception', () => {
+  const entries = ['e2e', 'compat', 'robustness'].flatMap((tier) =>
+    readdirSync(new URL(`../../${tier}`, import.meta.url)).map((name) => `${tier}/${name}`),
+  );
+  expect([...Object.keys(SLICES), ...NOT_SLICED].sort()).toEqual(entries.sort());
+});
