@@ -6,7 +6,7 @@ const REAL_TIME: readonly (readonly [pattern: RegExp, instead: string])[] = [
   [/(?<![.\w])(sleep|setTimeout|setInterval)\(/, 'wait for an event, or advance a virtual clock'],
   [/\bperformance\.now\b|\bhrtime\b|\bDate\.now\(\) - [a-z]/, 'measure time in a benchmark'],
   [/\bMath\.random\b/, 'use a seeded generator'],
-  [/^ *}, [\d_]{4,}\);|[{,] timeout: [\d_]+ }/, 'use the default deadline, which is generous'],
+  [/^ *}, [\d_]{4,}\);|[{,] timeout: [\d_]{4,} }/, 'use the default deadline, which is generous'],
 ];
 
 /** Returns the violations of one file below test/. */

@@ -35,7 +35,7 @@ describe('connect', () => {
   test('refuses options it does not know', () => {
     typed(() => {
       // @ts-expect-error: it is timeoutMs
-      connect('a:1', { timeout: 5 as number });
+      connect('a:1', { timeout: 5 });
       // @ts-expect-error: it is initialMs
       connect('a:1', { retry: { initial: 5 } });
       // @ts-expect-error: a zone is a name

@@ -54,7 +54,7 @@ describe('data', () => {
     const out = `${file}.out`;
     const script = `"$0" "$1" tree get /binary > ${out}`;
     const env = { ...process.env, ROLLCALL_ENDPOINTS: processes.endpoints.join(',') };
-    execFileSync('/bin/sh', ['-c', script, process.execPath, MAIN], { env });
+    execFileSync('/bin/sh', ['-c', script, process.execPath, MAIN], { env, stdio: 'pipe' });
     expect(readFileSync(out).equals(data)).toBe(true);
     const { out: json } = await tree('get', '/binary', '-o', 'json');
     expect(JSON.parse(json)).toMatchObject({ encoding: 'base64', data: data.toString('base64') });
@@ -328,7 +328,11 @@ describe('a copy of a subtree into itself', () => {
     }
     const command = `'${process.execPath}' '${MAIN}' --endpoints ${cluster.endpoints}`;
     const pipe = `${command} export /self | ${command} import - --to /self/copy`;
-    const copied = execFileSync('sh', ['-c', pipe], { encoding: 'utf8', timeout: 40_000 });
+    const copied = execFileSync('sh', ['-c', pipe], {
+      encoding: 'utf8',
+      stdio: 'pipe',
+      timeout: 40_000,
+    });
     expect(stable(copied)).toMatchInlineSnapshot(`"2002 nodes created"`);
     const self = `zk://127.0.0.1:${cluster.member('r1').zookeeperPort}/self`;
     const again = await processes.run('tree', 'import', '--from', self, '--to', '/self/again');

@@ -3,10 +3,11 @@ import { connect } from 'node:net';
 import { status } from '@grpc/grpc-js';
 import { expect, it, onTestFinished } from 'vitest';
 import { codec, services } from '../../../../src/rpc/definitions.js';
+import { systemTime } from '../../../../src/time/system.js';
 import { Harness } from '../../../support/doors/grpc/harness.js';
 
 it('a leaving member sends its streams elsewhere, ends nobody’s session, and is gone in time', async () => {
-  const harness = await Harness.start();
+  const harness = await Harness.start({ time: systemTime });
   const talk = harness.stream();
   const open = { secret: Buffer.alloc(16, 1), graceMs: 250 };
   talk.send({ operations: [{ id: 1, open }] });
@@ -27,7 +28,7 @@ it('a leaving member sends its streams elsewhere, ends nobody’s session, and i
 });
 
 it('a client that hangs, and never closes its connection, holds up nobody who leaves', async () => {
-  const harness = await Harness.start();
+  const harness = await Harness.start({ time: systemTime });
   const [host, port] = harness.address.split(':');
   const hung = connect({ host: host!, port: Number(port), allowHalfOpen: true });
   onTestFinished(() => void hung.destroy());
@@ -39,7 +40,7 @@ it('a client that hangs, and never closes its connection, holds up nobody who le
 }, 15_000);
 
 it('health follows the quorum, for the member and for each service', async () => {
-  const harness = await Harness.start();
+  const harness = await Harness.start({ time: systemTime });
   const check = (service: string) => {
     const name = Buffer.from(service);
     const request = Buffer.concat([Buffer.from([0x0a, name.length]), name]);
