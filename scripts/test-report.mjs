@@ -79,7 +79,7 @@ export class TestReport {
   }
 
   onTestRunEnd(modules, unhandledErrors, reason) {
-    // With --shard or --bail, not all files of a suite have run.
+    // With --shard, not all files of a suite have run.
     for (const [name, suite] of this.#suites)
       if (suite.pending > 0 && suite.passed + suite.failed > 0) this.#printSuite(name, suite);
     for (const error of unhandledErrors) {
@@ -111,7 +111,7 @@ export class TestReport {
     const { state, note, errors = [] } = test.result();
     if (state === 'failed') this.#fail(module, test, errors);
     else if (state === 'passed') this.#countPassed(module, test, errors);
-    // Without a note, the test was deselected by name, by --bail or by a failed hook.
+    // Without a note, the test was deselected by name or by a failed hook.
     else if (note !== undefined) this.#countSkipped(module, test, note);
   }
 

@@ -21,7 +21,6 @@ const OPTIONS = {
   update: { type: 'boolean', short: 'u' },
   shard: { type: 'string' },
   seed: { type: 'string' },
-  bail: { type: 'boolean' },
   timings: { type: 'boolean' },
 };
 
@@ -58,7 +57,7 @@ async function runChecks(report) {
   }
 }
 
-async function runTests(report, { tier, paths, name, update, shard, bail }) {
+async function runTests(report, { tier, paths, name, update, shard }) {
   // Imported late: in a fresh clone the package is installed by the first import of this file.
   const { startVitest } = await import('vitest/node');
   const vitest = await startVitest('test', paths, {
@@ -70,7 +69,6 @@ async function runTests(report, { tier, paths, name, update, shard, bail }) {
     testNamePattern: name,
     update,
     shard,
-    bail: bail ? 1 : 0,
   });
   await vitest.close();
 }
