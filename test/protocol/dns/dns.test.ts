@@ -56,6 +56,17 @@ test('who joins and leaves is told from the next question on', async () => {
   expect(await ask('web.elsewhere', 'A')).toMatchObject({ rcode: 'REFUSED' });
 });
 
+test.each([
+  ['my_web_app', '10.0.2.1'],
+  ['my-batch-job', '10.0.2.2'],
+])('the service %s resolves with any mix of hyphens and underscores', async (service, address) => {
+  const registration = await roll.register(service, { port: 80, address });
+  const [a, b, c] = service.split(/[-_]/);
+  for (const name of [`${a}-${b}-${c}`, `${a}_${b}_${c}`, `${a}-${b}_${c}`, `${a}_${b}-${c}`])
+    expect(dataOf(await ask(`${name}.example.internal`, 'A')), name).toEqual([address]);
+  await registration.close();
+});
+
 test('what is too long for a packet says so, and comes whole over a connection that takes many questions', async () => {
   const all = await Promise.all(
     Array.from({ length: 40 }, (_, i) =>

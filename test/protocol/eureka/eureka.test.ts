@@ -2,6 +2,7 @@
 import { SaxesParser } from 'saxes';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openEurekaDoor } from '../../../src/doors/eureka/server.js';
+import { services } from '../../../src/rpc/definitions.js';
 import { connect } from '../../support/client.js';
 import { Harness } from '../../support/doors/grpc/harness.js';
 
@@ -110,6 +111,19 @@ describe('a registration is taken', () => {
       await taken({ leaseInfo: { durationInSecs } });
     },
   );
+
+  test.each([
+    [undefined, 90_000],
+    [{ renewalIntervalInSecs: 5 }, 90_000],
+    [{ renewalIntervalInSecs: 5, durationInSecs: 40 }, 40_000],
+    [{ durationInSecs: 900 }, 600_000],
+  ])('with leaseInfo %j, and its session times out after %i ms', async (leaseInfo, timeoutMs) => {
+    await taken({ leaseInfo });
+    const { node } = await harness.call(services.Tree.Get, { path: '/services/odd/i' });
+    const { sessions } = await harness.call(services.Sessions.List, {});
+    const owner = sessions.find(({ session }) => session === node!.stat!.owner);
+    expect(owner).toMatchObject({ timeoutMs });
+  });
 
   test.each(['', '1.5', 'heavy', '9999999999'])(
     'with the weight "%s", which is none: callers go on calling it',

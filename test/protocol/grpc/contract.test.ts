@@ -198,6 +198,19 @@ describe('services', () => {
     await expect(bad).rejects.toMatchObject(byName('INVALID_ARGUMENT'));
   });
 
+  it('list each override once when next_after is followed from page to page', async () => {
+    const service = 'paged';
+    for (const id of ['c', 'a', 'e', 'b', 'd'])
+      await harness.call(Catalog.SetOverride, { service, id, action: 'drain', who: 'ann' });
+    let after = '';
+    for (const expected of [['a', 'b'], ['c', 'd'], ['e']]) {
+      const page = await harness.call(Catalog.Overrides, { service, limit: 2, after });
+      expect(page.overrides.map(({ id }) => id)).toEqual(expected);
+      after = page.nextAfter;
+    }
+    expect(after).toBe('');
+  });
+
   it('remember who left, why and through which member', async () => {
     const label = 'job 7';
     const hold = harness.follow(Catalog.Hold, { service: 'd', id: 'x', port: 1, label });

@@ -86,6 +86,24 @@ describe('Catalog.Subscribe', () => {
     roll.cancel();
   });
 
+  it('resumes with exactly the changes that follow after_revision', async () => {
+    const register = (id: string) =>
+      harness.call(Catalog.Register, { service: 'resumed', id, port: 1, static: true });
+    const [a, b, c] = [await register('a'), await register('b'), await register('c')];
+    await register('last');
+    for (const [{ revision: afterRevision }, expected] of [
+      [a, ['b', 'c', 'last']],
+      [b, ['c', 'last']],
+      [c, ['last']],
+    ] as const) {
+      const stream = harness.follow(Catalog.Subscribe, { service: 'resumed', afterRevision });
+      const received: Awaited<ReturnType<typeof changes>> = [];
+      while (received.at(-1)?.[1] !== 'last') received.push(...(await changes(stream)));
+      expect(received).toEqual(expected.map((id) => [JOIN, id, '']));
+      stream.cancel();
+    }
+  });
+
   it('lets instances join and leave as they begin and cease to pass the filter', async () => {
     const filter = { tags: { color: 'red' } };
     const roll = harness.follow(Catalog.Subscribe, { service: 'c2', filter });

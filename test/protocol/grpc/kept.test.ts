@@ -41,6 +41,18 @@ describe('a place', () => {
     expect(await instancesOf('placed')).toMatchObject([{ address: '10.0.0.2' }]);
   });
 
+  test('is refused to another port of the same address, unless takeover is set', async () => {
+    const first = { ...LASTING, service: 'same-host' };
+    await call(Catalog.Keep, first);
+    const second = { ...first, port: first.port + 1 };
+    const inUse = { detail: { code: 'ID_IN_USE' } };
+    await expect(call(Catalog.Keep, second)).rejects.toMatchObject(inUse);
+    expect(await instancesOf('same-host')).toMatchObject([{ port: first.port }]);
+    await call(Catalog.Keep, { ...second, takeover: true });
+    expect(await instancesOf('same-host')).toMatchObject([{ port: second.port }]);
+    await expect(call(Catalog.Keep, first)).rejects.toMatchObject(inUse);
+  });
+
   test('is left at once', async () => {
     const said = { ...LASTING, service: 'left' };
     await call(Catalog.Keep, said);

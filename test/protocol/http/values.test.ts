@@ -75,6 +75,18 @@ test('what a value was is found with who wrote it, and why', async () => {
   expect((await http.ask('/values/past?at=1')).status).toBe(404);
 });
 
+test.each([
+  { kind: 'single', query: '', paths: ['/single'] },
+  { kind: 'recursive', query: '&recursive=true', paths: ['/tree', '/tree/a', '/tree/b'] },
+])('a $kind DELETE records who and reason in the history of each value', async (row) => {
+  for (const path of row.paths) await http.put(`/values${path}`, 'x');
+  const deleted = await http.delete(`/values${row.paths[0]}?who=bob&reason=unused${row.query}`);
+  const { revision } = deleted.body;
+  const end = { revision, deleted: true, who: expect.stringContaining('bob'), reason: 'unused' };
+  for (const path of row.paths)
+    expect((await http.ask(`/values${path}?history=true`)).body.values).toMatchObject([{ end }]);
+});
+
 test('what is below a value is listed in pages, and deleted with it', async () => {
   for (const name of ['a', 'b', 'c%20d'])
     await http.put(`/values/folder/${name}?parents=true`, name);

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { chosen, targetsOf } from '../../../../src/doors/dns/instances.js';
 import { type Directory, meaningOf } from '../../../../src/doors/dns/names.js';
+import { asRevision } from '../../../../src/types/ids.js';
 import { instance } from '../../../support/instance.js';
 
 function directoryOf(...services: string[]): Directory {
@@ -73,6 +74,19 @@ test('the primary is the one that took the role last: the one before may not kno
     'a',
   );
 });
+
+test.each(['a', 'b', 'c'])(
+  'of several primaries, %s is chosen if it took the role last, whatever the registration order',
+  (latest) => {
+    const primaries = UP.map((one, i) => ({
+      ...one,
+      tags: { role: 'primary' },
+      createRevision: asRevision(i + 1),
+      revision: asRevision(one.id === latest ? 20 : 10 + i),
+    }));
+    expect(idsOf(primaries, 'primary')).toBe(latest);
+  },
+);
 
 test('tags are found by name, by name and value, and roles by their value alone', () => {
   const tagged = with_({
