@@ -30,7 +30,8 @@ function project(folder: keyof typeof FOLDERS, seed: number) {
     setupFiles: rules.processes ? [] : ['test/support/tier-setup.ts'],
     provide: { folder, seed },
     isolate: rules.processes,
-    retry: rules.realTime ? { count: 1, condition: TIMED_OUT } : 0,
+    // Only under scripts/test.mjs, whose report checks and prints every retry.
+    retry: isBuilt && rules.realTime ? { count: 1, condition: TIMED_OUT } : 0,
     // In-process tests often wait for a disk or a timer; members of slow tests need the cores.
     maxWorkers: isSlow ? 2 : 3,
     sequence: { groupOrder: isSlow ? 1 : 0 },

@@ -3,6 +3,7 @@
  * full details for each failure, one line for each reason to skip, and the totals. What a passing
  * test logs to the console is dropped.
  */
+import { normalize } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 import { FOLDERS, FRESH_SEEDS, TIMED_OUT } from '../test/tiers.mjs';
 
@@ -11,7 +12,10 @@ const TIMINGS_SHOWN = 30;
 
 export class TestReport {
   #print;
+  #paths;
   #showsTimings;
+  /** The ids of the files whose results have been counted. */
+  #ended = new Set();
   #vitest;
   #startedMs = performance.now();
   /** By suite name: `{ pending, passed, failed }`. `pending` counts files, the others tests. */
@@ -25,8 +29,12 @@ export class TestReport {
   #flaky = [];
   #passed = 0;
 
-  /** `print` writes one line. With `timings`, the slowest files are listed at the end. */
-  constructor(print, { timings = false } = {}) {
+  /**
+   * `print` writes one line. Each of `paths` must match a test file. With `timings`, the slowest
+   * files are listed at the end.
+   */
+  constructor(print, { paths, timings = false }) {
+    this.#paths = paths;
     this.#print = print;
     this.#showsTimings = timings;
   }
@@ -50,6 +58,9 @@ export class TestReport {
   }
 
   onTestRunStart(specifications) {
+    for (const path of this.#paths)
+      if (!specifications.some(({ moduleId }) => moduleId.includes(normalize(path))))
+        this.addFailure(path, 'matches no test file of this tier; check the path');
     for (const { project, moduleId } of specifications) {
       const name = suiteName(project.name, moduleId);
       if (!this.#suites.has(name)) this.#suites.set(name, { pending: 0, passed: 0, failed: 0 });
@@ -62,6 +73,7 @@ export class TestReport {
   }
 
   onTestModuleEnd(module) {
+    this.#ended.add(module.id);
     const name = suiteName(module.project.name, module.moduleId);
     const suite = this.#suites.get(name);
     const [passedBefore, failedBefore] = [this.#passed, this.#failures.length];
@@ -79,6 +91,9 @@ export class TestReport {
   }
 
   onTestRunEnd(modules, unhandledErrors, reason) {
+    for (const { id, relativeModuleId } of modules)
+      if (!this.#ended.has(id))
+        this.addFailure(relativeModuleId, 'did not finish: its worker exited');
     // With --shard, not all files of a suite have run.
     for (const [name, suite] of this.#suites)
       if (suite.pending > 0 && suite.passed + suite.failed > 0) this.#printSuite(name, suite);
@@ -86,8 +101,7 @@ export class TestReport {
       this.#vitest.logger.printError(error);
       this.addFailure('outside of any test', error.message);
     }
-    if (modules.length === 0) this.addFailure('test run', 'no test file matches; check the path');
-    else if (reason !== 'passed' && this.#failures.length === 0)
+    if (reason !== 'passed' && this.#failures.length === 0)
       this.addFailure('test run', `vitest ended as "${reason}"`);
   }
 
@@ -119,7 +133,8 @@ export class TestReport {
   #countPassed(module, test, errors) {
     // vitest retries by the last error alone, so a wrong answer followed by a cleanup that timed
     // out is retried too. It must still fail the run.
-    if (errors.some(({ message }) => !TIMED_OUT.test(message))) {
+    const mayRetry = FOLDERS[module.project.name]?.realTime;
+    if (errors.some(({ message }) => !mayRetry || !TIMED_OUT.test(message))) {
       this.#fail(module, test, errors);
       return;
     }

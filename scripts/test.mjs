@@ -5,17 +5,36 @@
  */
 import './setup.mjs';
 import { execFile } from 'node:child_process';
+import { once } from 'node:events';
 import { chmodSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { commitSeed, TIERS } from '../test/tiers.mjs';
 import { runOnNode, takeNode } from './node.mjs';
+import { killDescendants } from './process-tree.mjs';
 import { root } from './staleness.mjs';
 import { TestReport } from './test-report.mjs';
 
+const USAGE = `npm test -- [PATH...] [options]
+
+Runs the default tier, or the test files of any tier whose paths contain a PATH.
+
+  --tier NAME      ${Object.keys(TIERS).join(', ')}
+  -t, --name TEXT  only tests whose titles match this regular expression
+  -u, --update     regenerate snapshots
+  --seed N         the fresh seed (default: derived from the commit)
+  --shard I/N      only the I-th of N parts of the files
+  --node WHICH     on another Node.js: a version such as 24, or a path
+  --timings        list the slowest files`;
+
+/** How long the event loop may stay busy after the last test before that counts as a leak. */
+const DRAIN_MS_MAX = 20_000;
+
 const OPTIONS = {
+  help: { type: 'boolean', short: 'h' },
   tier: { type: 'string' },
   name: { type: 'string', short: 't' },
   update: { type: 'boolean', short: 'u' },
@@ -65,7 +84,6 @@ async function runTests(report, { tier, paths, name, update, shard }) {
     watch: false,
     project: tier.projects,
     reporters: [report],
-    passWithNoTests: true,
     testNamePattern: name,
     update,
     shard,
@@ -73,14 +91,24 @@ async function runTests(report, { tier, paths, name, update, shard }) {
   await vitest.close();
 }
 
-/** Gives the run its own temporary directory, and fails the run if a test leaves files in it. */
-async function withTemporaryDirectory(report, run) {
+/** Gives the run its own temporary directory, and fails it if files or processes are left behind. */
+async function withLeakCheck(report, run) {
   const directory = mkdtempSync(join(tmpdir(), 'rollcall-'));
   // Like /tmp, because some tests start members as another user.
   chmodSync(directory, 0o1777);
   process.env.TMPDIR = directory;
-  process.once('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 3 }));
+  // vitest calls process.exit on SIGINT and SIGTERM, so this runs then too.
+  process.once('exit', () => {
+    killDescendants(process.pid);
+    rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
+  });
   await run();
+  const isDrained = await Promise.race([
+    once(process, 'beforeExit'),
+    sleep(DRAIN_MS_MAX, false, { ref: false }),
+  ]);
+  if (!isDrained)
+    report.addFailure('test run', 'a test left a process running that holds its output');
   // Other names belong to third-party tools, such as npm and Chromium.
   for (const name of readdirSync(directory).filter((entry) => entry.startsWith('rollcall')))
     report.addFailure('temporary files', `a test did not remove ${name}`);
@@ -88,6 +116,10 @@ async function withTemporaryDirectory(report, run) {
 
 async function run(options) {
   const { tier, paths, seed, isPartial } = options;
+  if (options.help) {
+    print(USAGE);
+    return 0;
+  }
   print(
     isPartial
       ? `Running ${paths.join(' ') || tier.title} (fresh seed ${seed})`
@@ -97,8 +129,8 @@ async function run(options) {
   process.env.ROLLCALL_TEST_BUILT = '1';
   // Thousands of processes load the same code. Node.js 20 ignores this variable.
   process.env.NODE_COMPILE_CACHE = join(root, 'node_modules', '.cache', 'compiled');
-  const report = new TestReport(print, { timings: options.timings });
-  await withTemporaryDirectory(report, () =>
+  const report = new TestReport(print, { paths, timings: options.timings });
+  await withLeakCheck(report, () =>
     Promise.all([tier.hasChecks && !isPartial && runChecks(report), runTests(report, options)]),
   );
   return report.finish() ? 0 : 1;
@@ -113,3 +145,5 @@ try {
   process.stderr.write(`test: ${error.message}\n`);
   process.exitCode = 1;
 }
+// A leaked handle has been reported, and must not keep the run from ending.
+process.stdout.write('', () => process.exit());

@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, onTestFinished } from 'vitest';
+import { killDescendants } from '../../scripts/process-tree.mjs';
 import { root } from '../../scripts/staleness.mjs';
 
 export const MINUTE_MS = 60_000;
@@ -12,10 +13,11 @@ export const MINUTE_MS = 60_000;
  */
 export async function runTool(program: string, ...args: (string | number)[]): Promise<string> {
   const command = [program, ...args.map(String)];
-  // In its own process group, so that a test that times out ends the program's children too.
-  const child = spawn(process.execPath, command, { cwd: root, detached: true });
+  const child = spawn(process.execPath, command, { cwd: root });
   onTestFinished(() => {
-    if (child.exitCode === null && child.signalCode === null) process.kill(-child.pid!, 'SIGKILL');
+    if (child.exitCode !== null || child.signalCode !== null) return;
+    killDescendants(child.pid!);
+    child.kill('SIGKILL');
   });
   let output = '';
   for (const stream of [child.stdout, child.stderr])

@@ -16,15 +16,15 @@ export function tierProblems(path: string, source: string): string[] {
     const known = Object.keys(FOLDERS).join(', ');
     return path.endsWith('.test.ts') ? [`${path}: is in no tier; move it to one of ${known}`] : [];
   }
+  const code = codeOnly(source);
+  if (/\.skip\(\)/.test(code)) return [`${path}: skips without a reason; name the missing tool`];
   if (FOLDERS[folder].realTime) return [];
-  const problems = codeOnly(source)
-    .split('\n')
-    .flatMap((line, i) =>
-      REAL_TIME.flatMap(([pattern, instead]) => {
-        const found = pattern.exec(line)?.[0].trim();
-        return found === undefined ? [] : [`${path}:${i + 1}: "${found}": ${instead}`];
-      }),
-    );
+  const problems = code.split('\n').flatMap((line, i) =>
+    REAL_TIME.flatMap(([pattern, instead]) => {
+      const found = pattern.exec(line)?.[0].trim();
+      return found === undefined ? [] : [`${path}:${i + 1}: "${found}": ${instead}`];
+    }),
+  );
   const usesDefaultDeadline = /\bconnect\b[^;]*} from '[./]+\/src\/client\/index\.js'/.test(source);
   if (FOLDERS[folder].sockets && usesDefaultDeadline)
     problems.push(
