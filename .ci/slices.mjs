@@ -72,8 +72,8 @@ export const SLICES = {
   'robustness/storage': {},
 };
 
-/** Folders that are no slice: CI always runs the first, and a single test of the second can exceed its budget. */
-export const NOT_SLICED = ['e2e/core', 'robustness/planted-bugs'];
+/** Folders that are no slice: CI always runs the first; each of the others is one very long file. */
+export const NOT_SLICED = ['e2e/core', 'robustness/crash-points', 'robustness/planted-bugs'];
 
 /** The rotation: each shard of a folder is an entry of its own. */
 function listSlices() {

@@ -168,10 +168,10 @@ describe('a waiter', () => {
     const abort = new AbortController();
     const aborted = other.lock(path).acquire({ signal: abort.signal });
     await untilInLine(one, path, 2);
-    const beganMs = performance.now();
     abort.abort(new Error('enough'));
-    await expect(aborted).rejects.toMatchObject({ code: 'ABORTED', cause: abort.signal.reason });
-    expect(performance.now() - beganMs).toBeLessThan(50);
+    // It rejects before the next iteration of the event loop, so without a round trip.
+    const atOnce = Promise.race([aborted, new Promise((resolve) => setImmediate(resolve))]);
+    await expect(atOnce).rejects.toMatchObject({ code: 'ABORTED', cause: abort.signal.reason });
     const late = other.lock(path).acquire({ timeoutMs: 100 });
     await expect(late).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'not-applied' });
     await untilInLine(one, path, 1);
