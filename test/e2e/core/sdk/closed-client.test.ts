@@ -54,6 +54,8 @@ test('a server that says nothing to TLS is left when the client is closed', asyn
   const client = openClient(
     `ipv4:127.0.0.1:${(server.address() as AddressInfo).port}`,
     credentials.createSsl(),
+    // Node.js prints a warning if the TLS server name is an IP address.
+    { 'grpc.ssl_target_name_override': 'localhost' },
   );
   client.getChannel().getConnectivityState(true);
   const [socket] = await accepted;
