@@ -9,7 +9,7 @@ import { type ExitStatus, type Launch, TestCluster, type TestMember } from './cl
 import { randomFrom } from './proxy.js';
 import { type ListenOptions, type Pair, RigLinks } from './rig-links.js';
 import type { LinkRule } from './rig-pipe.js';
-import { holdsPort } from './socket-owner.js';
+import { findPortOwner } from './socket-owner.js';
 
 export interface RigOptions {
   readonly members?: number;
@@ -313,17 +313,12 @@ export class Rig {
 
   #whoseIs(port: number, to: string): string | undefined {
     const others = this.members.filter(({ name, pid }) => name !== to && pid !== undefined);
-    return others.find(({ pid }) => isHolderOf(pid!, port))?.name;
+    const owner = findPortOwner(
+      others.map(({ pid }) => pid!),
+      port,
+    );
+    return others.find(({ pid }) => pid === owner)?.name;
   }
 }
 
 const portOf = (place: string): number => Number(place.slice(place.lastIndexOf(':') + 1));
-
-/** A process may end while we look. */
-function isHolderOf(pid: number, port: number): boolean {
-  try {
-    return holdsPort(pid, port);
-  } catch {
-    return false;
-  }
-}
