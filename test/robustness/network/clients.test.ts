@@ -30,6 +30,8 @@ test('B11 a client that reaches only a member without a quorum is told so, and m
   const [minority] = await rig.followers();
   const client = await behindDoor(rig, 'client');
   await client.create('/before', 'seen');
+  // A majority acknowledged the write, which need not include the member that is cut off below.
+  await rig.direct(minority).get('/before');
   const others = rig.names.filter((name) => name !== minority);
   const doors = others.map((name) => ['client', name] as const);
   const undoDoors = rig.breach(doors, 'reset', 'client');
