@@ -1,47 +1,62 @@
 /**
- * Ports for members. Below the range of outgoing connections: a member that is down for a while finds its ports free when
- * it comes back.
+ * Free ports for members. They lie below the ephemeral range, so a member that is down for a while
+ * finds its ports free when it restarts.
+ *
+ * A port looks free until its member listens, so each process draws from a block of its own. It
+ * reserves the block by listening on its first port, which also keeps two test runs on one machine
+ * apart, and needs no cleanup.
  */
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server } from 'node:net';
 import { checkPortsFree } from '../../src/cli/local-cluster.js';
 
-/** For local clusters; their doors for guests open near by, and ZooKeeper's below. */
-const BASES_FROM = 12_000;
-const BASES_SHARE = 960;
+const BLOCKS = 20;
+const FIRST_PORT = 18_000;
+const PORTS_PER_BLOCK = 600;
+/** Base ports of local clusters. Their Consul, DNS and Eureka ports are nearby, ZooKeeper's below. */
+const FIRST_BASE = 12_000;
+const BASES_PER_BLOCK = 10;
 /**
- * From one base to the next: three members are within it, and what is left of it is enough for the doors for guests of others,
- * which are all at another distance than a member is.
+ * The distance between two bases. It covers three members, and the compatibility listeners of other
+ * clusters fall into the gaps, since their offsets differ from those of a member's own ports.
  */
 const BASE_STEP = 30;
-/** For everybody else. */
-const FROM = 18_000;
-/** A port is free until its member listens, so whoever runs beside this process draws from another share. */
-const SHARES = 6;
-const SHARE = 2_000;
-/** For the same reason it is not given again soon. */
-const REMEMBERED = 500;
 
-const worker = Number(process.env.VITEST_POOL_ID ?? 0) % SHARES;
-const given: number[] = [];
+let reserved: Promise<number> | undefined;
+/** Both counters only rise, so a port is reused as late as possible. */
+let portsDrawn = Math.floor(Math.random() * PORTS_PER_BLOCK);
+let basesDrawn = Math.floor(Math.random() * BASES_PER_BLOCK);
 
-function draw(): number {
-  for (;;) {
-    const port = FROM + worker * SHARE + Math.floor(Math.random() * SHARE);
-    if (given.includes(port)) continue;
-    given.push(port);
-    given.splice(0, given.length - REMEMBERED);
-    return port;
-  }
+async function tryListen(port: number): Promise<Server | undefined> {
+  const server = createServer((socket) => socket.destroy()).listen(port, '127.0.0.1');
+  return once(server, 'listening').then(
+    () => server,
+    () => undefined,
+  );
 }
 
-let basesGiven = BASE_STEP * Math.floor(Math.random() * (BASES_SHARE / BASE_STEP));
+async function reserveBlock(): Promise<number> {
+  // A random start makes it unlikely to get the block of a process that has just exited.
+  const start = Math.floor(Math.random() * BLOCKS);
+  for (let i = 0; i < BLOCKS; i++) {
+    const block = (start + i) % BLOCKS;
+    const lock = await tryListen(FIRST_PORT + block * PORTS_PER_BLOCK);
+    if (lock?.unref() !== undefined) return block;
+  }
+  throw new Error(`all ${BLOCKS} blocks of test ports are reserved: run fewer tests at once`);
+}
 
-/** A base at which three members of a local cluster find all of their ports free. */
+function ownBlock(): Promise<number> {
+  reserved ??= reserveBlock();
+  return reserved;
+}
+
+/** A base port at which three members of a local cluster find all of their ports free. */
 export async function freeBasePort(): Promise<number> {
+  const block = await ownBlock();
   for (;;) {
-    basesGiven += BASE_STEP;
-    const base = BASES_FROM + worker * BASES_SHARE + (basesGiven % BASES_SHARE);
+    const slot = block * BASES_PER_BLOCK + (basesDrawn++ % BASES_PER_BLOCK);
+    const base = FIRST_BASE + slot * BASE_STEP;
     const isFree = await checkPortsFree(3, base).then(
       () => true,
       () => false,
@@ -50,16 +65,13 @@ export async function freeBasePort(): Promise<number> {
   }
 }
 
-/** Held open together, so that all differ. */
+/** `count` distinct ports that are free now. */
 export async function freePorts(count: number): Promise<number[]> {
+  const first = FIRST_PORT + (await ownBlock()) * PORTS_PER_BLOCK;
   const servers: Server[] = [];
   while (servers.length < count) {
-    const server = createServer().listen(draw(), '127.0.0.1');
-    const isOurs = await once(server, 'listening').then(
-      () => true,
-      () => false,
-    );
-    if (isOurs) servers.push(server);
+    const server = await tryListen(first + (portsDrawn++ % PORTS_PER_BLOCK));
+    if (server !== undefined) servers.push(server);
   }
   const ports = servers.map((server) => (server.address() as AddressInfo).port);
   await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));

@@ -1,15 +1,17 @@
-/** A port is free until whoever was given it listens there: nobody else may be given it meanwhile. */
-import { afterEach, expect, test, vi } from 'vitest';
-import { freePorts } from '../../support/ports.js';
+/** A port looks free until its owner listens, so it must not be handed out again in the meantime. */
+import { expect, test, vi } from 'vitest';
 
-afterEach(() => vi.unstubAllEnvs());
+/** A fresh instance of the module, as another worker or another test run has. */
+function loadPorts() {
+  vi.resetModules();
+  return import('../../support/ports.js');
+}
 
-test('ports are given once, beside whichever worker', async () => {
+test('concurrent calls and concurrent test runs never get the same port', async () => {
   const given: number[] = [];
-  for (const worker of ['1', '2', '3', '1']) {
-    vi.stubEnv('VITEST_POOL_ID', worker);
-    const both = await Promise.all([freePorts(40), freePorts(40)]);
+  for (const { freePorts } of [await loadPorts(), await loadPorts()]) {
+    const both = await Promise.all([freePorts(100), freePorts(100)]);
     given.push(...both.flat());
   }
-  expect(new Set(given).size).toBe(given.length);
+  expect(new Set(given).size).toBe(400);
 });
