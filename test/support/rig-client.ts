@@ -38,11 +38,9 @@ export interface RigClientOptions {
 const GRACE_MS = 2_000;
 const LOCK_WAIT_MS = 2_000;
 
-/** What the SDK says when it leaves a connection, to whoever listens. */
-const LEAVING = /^(connection lost|no connection)/;
-
-function listener(told: (message: string) => void): ClientOptions['logger'] {
-  const log = (_: object, message: string) => told(message);
+/** A logger that passes on the `event` of each line. */
+function listener(onEvent: (event: unknown) => void): ClientOptions['logger'] {
+  const log = (fields: object) => onEvent('event' in fields ? fields.event : undefined);
   return { debug: log, info: log, warn: log, error: log };
 }
 
@@ -82,8 +80,8 @@ export class RigClient {
   static async start(options: RigClientOptions): Promise<RigClient> {
     const endpoints = await options.rig.door(options.name);
     const { timeoutMs } = options;
-    const logger = listener((message) => {
-      if (LEAVING.test(message)) for (const tree of started.#trees) tree.left();
+    const logger = listener((event) => {
+      if (event === 'connection.failed') for (const tree of started.#trees) tree.left();
     });
     const client = connect(endpoints, { learnMembers: false, timeoutMs, logger });
     const started = new RigClient(client, options);

@@ -213,9 +213,10 @@ export class Links {
     link.heardAtMs = nowMs;
     link.isConnected = true;
     endpoints.succeeded(endpoint);
-    const news = this.state.value === 'DEGRADED' ? 'connection regained' : 'connected';
+    const isReconnect = this.state.value === 'DEGRADED';
     this.state.set('READY');
-    log.info({ endpoint }, news);
+    const fields = { event: 'connection.ready', endpoint, isReconnect };
+    log.info(fields, isReconnect ? 'connection regained' : 'connected');
     // Without another one, there is nobody to turn to yet.
     if (endpoints.all.length === 1) this.#askMembers(link);
     this.#keepWarm();
@@ -232,10 +233,11 @@ export class Links {
     if (link.heardAtMs !== undefined) this.cluster.used(nowMs);
     this.#options.endpoints.failed(endpoint, nowMs, plainText(error));
     this.#countFlap(link, nowMs);
+    const fields = { event: 'connection.failed', endpoint, error };
     if (this.state.value === 'READY') {
       this.state.set('DEGRADED');
-      this.#options.log.warn({ endpoint, error }, `connection lost: ${plainText(error)}`);
-    } else this.#options.log.debug({ endpoint, error }, `no connection: ${plainText(error)}`);
+      this.#options.log.warn(fields, `connection lost: ${plainText(error)}`);
+    } else this.#options.log.debug(fields, `no connection: ${plainText(error)}`);
     link.settled();
     channel.close();
     for (const listener of [...this.#listeners]) listener(channel, false);

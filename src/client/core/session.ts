@@ -317,13 +317,13 @@ export function logSession(keeper: SessionKeeper, log: ClientLogger): void {
   let before: SessionState | undefined;
   keeper.state.listen(() => {
     const { value } = keeper.state;
-    const session = keeper.id;
-    if (value === 'LOST') log.error({ session }, 'session lost');
+    const fields = { event: 'session.state', session: keeper.id, state: value };
+    if (value === 'LOST') log.error(fields, 'session lost');
     else if (value === 'SUSPENDED')
-      log.warn({ session }, 'session suspended: the cluster does not answer');
+      log.warn(fields, 'session suspended: the cluster does not answer');
     else if (value === 'CONNECTED') {
-      log.info({ session }, before === 'SUSPENDED' ? 'session regained' : 'session open');
-    } else if (value === 'CLOSED') log.info({ session }, 'session closed');
+      log.info(fields, before === 'SUSPENDED' ? 'session regained' : 'session open');
+    } else if (value === 'CLOSED') log.info(fields, 'session closed');
     before = value;
   });
 }

@@ -18,13 +18,13 @@ let lastBackMs = 0;
 const logger = {
   debug: () => {},
   error: () => {},
-  warn: (_fields, text) => {
-    if (!text.startsWith('connection lost')) return;
+  warn: ({ event }) => {
+    if (event !== 'connection.failed') return;
     away++;
     moved++;
   },
-  info: (_fields, text) => {
-    if (text !== 'connection regained') return;
+  info: ({ event, isReconnect }) => {
+    if (event !== 'connection.ready' || !isReconnect) return;
     away--;
     lastBackMs = performance.now();
   },

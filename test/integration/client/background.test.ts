@@ -69,11 +69,16 @@ test('members that are killed under every kind of object trouble nobody', async 
   expect(trouble).toEqual([]);
   const endpoint = expect.any(String);
   const session = held.session.id;
-  // The connection is established and lost; then the session is suspended and lost.
-  expect(log).toContainEqual({ level: 'info', endpoint });
-  expect(log).toContainEqual({ level: 'warn', endpoint, error: expect.any(Error) });
-  expect(log).toContainEqual({ level: 'warn', session });
-  expect(log).toContainEqual({ level: 'error', session });
+  const [error, event] = [expect.any(Error), 'session.state'];
+  expect(log).toContainEqual({
+    level: 'info',
+    event: 'connection.ready',
+    endpoint,
+    isReconnect: false,
+  });
+  expect(log).toContainEqual({ level: 'warn', event: 'connection.failed', endpoint, error });
+  expect(log).toContainEqual({ level: 'warn', event, session, state: 'SUSPENDED' });
+  expect(log).toContainEqual({ level: 'error', event, session, state: 'LOST' });
   const { service, id } = held.registration;
   expect(log).toContainEqual({ level: 'warn', service, id });
 }, 20_000);

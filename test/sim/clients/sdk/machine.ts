@@ -26,15 +26,12 @@ export interface MachineTerms {
   readonly timeoutMs: number;
 }
 
-/** Of a session, by the words in which the SDK's log tells its changes. */
-const STATES: readonly (readonly [RegExp, 'CONNECTED' | 'SUSPENDED' | 'LOST'])[] = [
-  [/^session (open|regained)$/, 'CONNECTED'],
-  [/^session suspended/, 'SUSPENDED'],
-  [/^session lost$/, 'LOST'],
-];
-
-/** As the SDK's log tells that it came to a member. */
-const REACHED = /^(connected|connection regained)$/;
+/** The fields of the SDK's log lines from which the checkers learn what a client believes. */
+interface LogFields {
+  readonly event?: string;
+  readonly session?: number;
+  readonly state?: 'CONNECTED' | 'SUSPENDED' | 'LOST' | 'CLOSED';
+}
 
 /** Its servers say themselves where they are. */
 const NOWHERE = { addresses: () => [], waysTo: async () => [] };
@@ -187,11 +184,11 @@ export class Machine {
 
   #heard(fields: object, message: string): void {
     this.note(message);
-    if (REACHED.test(message)) this.#reachedAtMs = this.atMs;
-    const found = STATES.find(([words]) => words.test(message));
-    const { session } = fields as { readonly session?: number };
-    const recorder = session === undefined ? undefined : this.sessions.of(session)?.recorder;
-    if (found !== undefined) recorder?.state(found[1]);
-    else if (message === 'session closed') recorder?.closeAsked();
+    const { event, session, state } = fields as LogFields;
+    if (event === 'connection.ready') this.#reachedAtMs = this.atMs;
+    if (event !== 'session.state' || session === undefined) return;
+    const recorder = this.sessions.of(session)?.recorder;
+    if (state === 'CLOSED') recorder?.closeAsked();
+    else recorder?.state(state!);
   }
 }
