@@ -10,12 +10,12 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { onTestFinished } from 'vitest';
 import { changedBuild, type SourceChange } from './changed-build.js';
+import { PATIENCE_MS } from './patience.js';
 import { freePorts } from './ports.js';
 
 export const MAIN = fileURLToPath(new URL('../../dist/command/main.js', import.meta.url));
 /** The same before its modules are bundled: what is loaded beside them finds each alone. */
 export const UNBUNDLED = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
-const START_TIMEOUT_MS = 20_000;
 const LOG_BYTES_MAX = 64 * 1024;
 const POLL_MS = 20;
 
@@ -161,7 +161,7 @@ export class TestCluster {
   }
 
   /** As its own /readyz says: it serves and follows a leader that has a quorum. */
-  async untilReady(name: string, timeoutMs = START_TIMEOUT_MS): Promise<void> {
+  async untilReady(name: string, timeoutMs = PATIENCE_MS): Promise<void> {
     const member = this.#find(name);
     const deadline = performance.now() + timeoutMs;
     while (!(await isReady(member.httpAddress))) {
@@ -174,7 +174,7 @@ export class TestCluster {
   }
 
   /** Name of the leader that a majority of the members names. */
-  async untilLeader(timeoutMs = START_TIMEOUT_MS): Promise<string> {
+  async untilLeader(timeoutMs = PATIENCE_MS): Promise<string> {
     const deadline = performance.now() + timeoutMs;
     for (;;) {
       const leaders = await Promise.all(this.members.map(isLeader));

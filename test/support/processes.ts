@@ -5,9 +5,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { constants } from 'node:os';
 import { MAIN } from './cluster.js';
-
-/** How long a test waits for a line before it fails. */
-const PATIENCE_MS = 20_000;
+import { PATIENCE_MS } from './patience.js';
 
 export interface Ended {
   /** 128 + the number of the signal that ended it. */

@@ -26,7 +26,7 @@ test('promtool finds nothing to say about the metrics of a member in use', async
   const { status, stdout, stderr } = promtool(['check', 'metrics'], text);
   expect(`${stdout}${stderr}`).toBe('');
   expect(status).toBe(0);
-}, 30_000);
+});
 
 test('promtool does object to a metric that is not clean', (context) => {
   if (promtool(['--version']).error !== undefined) context.skip('promtool is not installed');

@@ -41,7 +41,7 @@ beforeAll(async () => {
   [port] = (await freePorts(1)) as [number];
   for (const [address, version] of Object.entries(PLACES))
     await client.register('web', { address, port, tags: { version } }, { id: address });
-}, 60_000);
+});
 
 afterAll(async () => {
   await processes.stopAll();
@@ -173,7 +173,7 @@ test('after the way back nobody calls the new version, whatever he speaks', asyn
     expect(calls, name).toBeGreaterThan(100);
     figure(`${name} leaves a version that is taken back`, `${Math.max(0, metAtMs - beganAtMs)} ms`);
   }
-}, 60_000);
+});
 
 /** What a page tells to write. */
 function settingsIn(page: string): string {
@@ -232,4 +232,4 @@ test('HAProxy keeps a user at his version, until that has no users', async (cont
   const versions = async () =>
     (await Promise.all(users.map(({ cookie }) => ask(cookie)))).map(({ version }) => version);
   await until(async () => !(await versions()).includes('8'), 'they have the old one again');
-}, 60_000);
+});

@@ -21,7 +21,7 @@ beforeAll(async () => {
   client = connect(cluster.endpoints);
   const mix = '{ get: 5, set: 5, list: 5, subscribe: 2, boot: 1, deploy: 1, crash: 1 }';
   writeFileSync(scenario, `services: 2\ninstances: 2\nmix: ${mix}\n`);
-}, 40_000);
+});
 
 afterAll(async () => {
   await processes.stopAll();
@@ -50,7 +50,7 @@ test('performance: every operation is done, timed and counted', async () => {
   );
   for (const { p50Ms, maxMs } of operations) expect(maxMs).toBeGreaterThanOrEqual(p50Ms);
   await expectNothingLeft();
-}, 40_000);
+});
 
 test('stress: says how it goes, and ends at Ctrl-C without leaving anything', async () => {
   const bench = processes.start('bench', 'stress', scenario, '--rate', '20', '--every', '1s');
@@ -60,7 +60,7 @@ test('stress: says how it goes, and ends at Ctrl-C without leaving anything', as
   expect(code).toBe(130);
   expect(err).not.toContain('Warning');
   await expectNothingLeft();
-}, 40_000);
+});
 
 test('load: finds where the cluster no longer follows, and says what gave in', async () => {
   const heavy = join(folder, 'heavy.yaml');

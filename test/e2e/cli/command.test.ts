@@ -30,7 +30,7 @@ let cluster: TestCluster;
 beforeAll(async () => {
   cluster = await TestCluster.start({ onEnd: (close) => (closeCluster = close) });
   processes.endpoints = cluster.endpoints;
-}, 40_000);
+});
 
 afterAll(async () => {
   await processes.stopAll();
@@ -64,7 +64,7 @@ describe('a wrapped command', () => {
     await linesWith(watch, 'closed');
     const types = watch.lines.map((line) => line.split(/ +/)[1]);
     expect(types).toEqual(['roll', 'join', 'change', 'change', 'leave']);
-  }, 30_000);
+  });
 
   it('ends when its registrar is killed', async () => {
     const script = 'echo pid $$; exec sleep 600';
@@ -74,7 +74,7 @@ describe('a wrapped command', () => {
     expect(isAlive(pid)).toBe(true);
     registrar.kill('SIGKILL');
     await expect.poll(() => isAlive(pid), { timeout: 4_000 }).toBe(false);
-  }, 20_000);
+  });
 
   it('that ends by itself takes its instance along at once', async () => {
     const { code, out } = await processes.run(
@@ -88,7 +88,7 @@ describe('a wrapped command', () => {
     expect(code).toBe(9);
     expect(out).toBe('hi\n');
     expect((await processes.run('instances', 'short', '-o', 'json')).out).toBe('[]\n');
-  }, 20_000);
+  });
 });
 
 describe('output', () => {
@@ -119,7 +119,7 @@ describe('output', () => {
     expect(wait.code).toBe(0);
     registrar.kill('SIGTERM');
     expect((await registrar.ended).code).toBe(3);
-  }, 30_000);
+  });
 });
 
 describe('callers', () => {
@@ -135,7 +135,7 @@ describe('callers', () => {
     registrar.kill('SIGTERM');
     await registrar.ended;
     expect((await gone.ended).code).toBe(0);
-  }, 30_000);
+  });
 
   it('are told when nobody is there', async () => {
     const url = await processes.run('url', 'nobody');
@@ -144,7 +144,7 @@ describe('callers', () => {
     const wait = await processes.run('wait', 'nobody', '--timeout', '2s');
     expect(wait.code).toBe(124);
     expect(wait.err).toMatch(/nobody\D+0\D+1\b/);
-  }, 20_000);
+  });
 });
 
 describe('a call to an instance that does not listen', () => {
@@ -158,7 +158,7 @@ describe('a call to an instance that does not listen', () => {
     expect(err).toContain('ECONNREFUSED');
     expect(err).toContain('rollcall why closed/a');
     expect(err).not.toMatch(/^\s+at /m);
-  }, 20_000);
+  });
 });
 
 describe('waiting and looking', () => {
@@ -177,7 +177,7 @@ describe('waiting and looking', () => {
     const set = await processes.run('services', 'set', 'stoer', '--expect', '3');
     expect(set.err).toMatch(/stoer.*\bstore\b/s);
     expect(set.err).toContain('rollcall services set stoer --expect 0');
-  }, 40_000);
+  });
 });
 
 describe('the cluster', () => {
@@ -187,7 +187,7 @@ describe('the cluster', () => {
     expect(code).toBe(0);
     expect(rows.map(({ pid }) => pid).sort()).toEqual(cluster.members.map(({ pid }) => pid).sort());
     expect(rows.filter(({ role }) => role === 'leader')).toHaveLength(1);
-  }, 20_000);
+  });
 
   it('says when the next member may be stopped, and that a new one has nothing to upgrade', async () => {
     await cluster.kill('r3');
@@ -207,7 +207,7 @@ describe('the cluster', () => {
     expect(stable(out, { version: KNOWN_VERSION })).toMatchInlineSnapshot(
       `"the cluster version is <version>, the newest that its members know; later ones wait for \`rollcall upgrade\`"`,
     );
-  }, 60_000);
+  });
 
   it('has a quorum until two of three are gone, and then says so', async () => {
     expect((await processes.run('status')).code).toBe(0);
@@ -220,12 +220,12 @@ describe('the cluster', () => {
     const services = await processes.run('services');
     expect(services.code).toBe(3);
     expect(services.err).toContain('NO_QUORUM');
-  }, 30_000);
+  });
 
   it('that is not there is named, with what to do', async () => {
     const { code, err } = await processes.run('members', '--endpoints', '127.0.0.1:1');
     expect(code).toBe(3);
     expect(err).toContain('127.0.0.1:1');
     expect(err).toContain('rollcall dev');
-  }, 20_000);
+  });
 });

@@ -41,7 +41,7 @@ beforeAll(async () => {
   ] as const) {
     await client.register(service, { address: '10.0.0.1', port: 80 }, { id, static: true });
   }
-}, 40_000);
+});
 
 afterAll(async () => {
   rmSync(bin, { recursive: true });
@@ -82,14 +82,14 @@ describe('Tab', () => {
     expect((await tab('rollcall inst', nowhere)).candidates).toEqual(['instances']);
     expect((await tab('rollcall wait web --ti', nowhere)).candidates).toEqual(['--timeout']);
     expect((await tab('rollcall instances --output=y', nowhere)).candidates).toEqual(['yaml']);
-  }, 30_000);
+  });
 
   it('knows the services and instances there are', async () => {
     await expectTab('rollcall instances ', ['db', 'evil', 'web']);
     await expectTab('rollcall why w', ['web/']);
     await expectTab('rollcall why web/', ['web/blue', 'web/green']);
     await expectTab('rollcall wait web --id g', ['green']);
-  }, 40_000);
+  });
 
   it('knows paths and members', async () => {
     await expectTab('rollcall tree ls /services/w', ['/services/web', '/services/web/']);
@@ -97,15 +97,15 @@ describe('Tab', () => {
     // Bash replaces only what follows the last colon.
     const [host, port] = endpoints[0]!.split(':');
     await expectTab(`rollcall --endpoints ${host}:`, [port!]);
-  }, 40_000);
+  });
 
   it('offers no name that a shell would run', async () => {
     await expectTab('rollcall why evil/', ['evil/plain']);
-  }, 30_000);
+  });
 
   it('offers nothing and says nothing when no member answers', async () => {
     const { candidates, err } = await tab('rollcall instances ', ['127.0.0.1:1']);
     expect(candidates).toEqual([]);
     expect(err).toBe('');
-  }, 30_000);
+  });
 });

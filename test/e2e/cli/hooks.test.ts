@@ -62,7 +62,7 @@ describe('a command', () => {
     await expect.poll(runs, PATIENCE).toHaveLength(4);
     const then = [`join a  [${url(1)}]`, 'change a  []', 'leave a closed []'];
     expect(runs().slice(1)).toEqual(then);
-  }, 40_000);
+  });
 
   it('runs once for all that changed while it ran, and knows the outcome', async () => {
     processes.start('watch', 'busy', '--exec', noting(untilGo()));
@@ -74,7 +74,7 @@ describe('a command', () => {
     await expect.poll(() => runs().at(-1), PATIENCE).toContain(`[${url(1)} ${url(2)} ${url(3)}]`);
     expect(runs().length).toBeLessThanOrEqual(3);
     expect(runs()[1]).toMatch(/^changes {3}\[|^join i\d {2}\[/);
-  }, 40_000);
+  });
 
   it('runs for every one, in order, when asked to', async () => {
     processes.start('watch', 'each', '--each', '--exec', noting(untilGo()));
@@ -85,7 +85,7 @@ describe('a command', () => {
     await expect.poll(runs, PATIENCE).toHaveLength(5);
     const events = runs().map((line) => line.split(' ').slice(0, 2).join(' '));
     expect(events).toEqual(['snapshot ', 'join i1', 'join i2', 'join i3', 'leave i1']);
-  }, 40_000);
+  });
 
   it('may fail: that is told, and the watch goes on', async () => {
     const watch = processes.start('watch', 'fails', '--exec', noting('exit 3'));
@@ -93,7 +93,7 @@ describe('a command', () => {
     await rig.client.register('fails', place(1), { id: 'a' });
     await watch.until(({ err }) => (err.includes('join fails/a') ? true : undefined));
     expect(runs()).toHaveLength(2);
-  }, 40_000);
+  });
 
   it('that runs may end when the watch is told to', async () => {
     const script = noting(`${untilGo()}; echo done >> ${join(folder, 'runs')}`);
@@ -103,7 +103,7 @@ describe('a command', () => {
     go();
     expect((await watch.ended).code).toBe(143);
     expect(runs().at(-1)).toBe('done');
-  }, 40_000);
+  });
 
   it.each([
     ['killed', ['SIGKILL']],
@@ -135,7 +135,7 @@ describe('a command', () => {
     await rig.client.register('kept', place(2), { id: 'b', static: true });
     await expect.poll(() => runs().at(-1), PATIENCE).toContain(`${url(1)} ${url(2)}`);
     expect(runs().every((line) => line.includes(url(1)))).toBe(true);
-  }, 40_000);
+  });
 });
 
 interface Post {
@@ -168,11 +168,11 @@ describe('a webhook', () => {
     const revisions = taken.map(({ revision }) => revision);
     expect(revisions).toEqual([...revisions].sort((a, b) => a - b));
     expect(new Set(taken.map(({ key }) => key)).size).toBe(5);
-  }, 40_000);
+  });
 
   it('that refuses loses that change, which is told', async () => {
     const port = await httpServer((_, response) => response.writeHead(410).end());
     const watch = processes.start('watch', 'gone', '--webhook', `http://127.0.0.1:${port}/`);
     await watch.until(({ err }) => (/webhook.*\b410\b/.test(err) ? true : undefined));
-  }, 40_000);
+  });
 });

@@ -55,4 +55,4 @@ test('the next in line takes over when a mirror is killed, and no instance leave
   ]);
   await target.close();
   await watching;
-}, 60_000);
+});

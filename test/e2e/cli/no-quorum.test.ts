@@ -19,7 +19,7 @@ beforeAll(async () => {
   // For a moment r1 still believes in its majority.
   const ready = `http://${cluster.member('r1').httpAddress}/readyz`;
   await until(async () => !(await fetch(ready)).ok, 'r1 knows that it has no quorum');
-}, 40_000);
+});
 
 afterAll(async () => {
   await processes.stopAll();
@@ -54,7 +54,7 @@ it('a server that was never on the roll has not left it', async () => {
     `"rollcall: web: was never registered, sleep ended with 0"`,
   );
   expect(code).toBe(0);
-}, 30_000);
+});
 
 it('status and doctor advise nothing that would disturb the other member, should it work', async () => {
   for (const command of ['status', 'doctor']) {
@@ -67,7 +67,7 @@ it('status and doctor advise nothing that would disturb the other member, should
   const { findings } = JSON.parse(out) as { findings: { check: string; remedy: string }[] };
   const ofCluster = findings.filter(({ check }) => ['quorum', 'members'].includes(check));
   expect(ofCluster.map(({ remedy }) => remedy)).toMatchSnapshot('doctor');
-}, 30_000);
+});
 
 it('a lock that is waited for without a limit is waited for, and what is missing is said', async () => {
   const waiting = processes.start('lock', 'nightly', '--', 'echo', 'never');
@@ -76,4 +76,4 @@ it('a lock that is waited for without a limit is waited for, and what is missing
   );
   waiting.kill('SIGTERM');
   expect(await waiting.ended).toMatchObject({ code: 143, out: '' });
-}, 40_000);
+});

@@ -46,7 +46,7 @@ beforeAll(async () => {
     registrars.set(id, registrar);
     await registrar.until(({ lines }) => lines.find((line) => line.startsWith('registered')));
   }
-}, 60_000);
+});
 
 afterAll(async () => {
   await processes.stopAll();
@@ -133,7 +133,7 @@ describe('why', () => {
       It was at 127.0.0.1:<port>, and had joined at revision <revision>.
       Advice: if that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` says how its command ended."
     `);
-  }, 30_000);
+  });
 
   it('tells a killed process by its connection and its grace', async () => {
     registrars.get('killed')!.kill('SIGKILL');
@@ -142,7 +142,7 @@ describe('why', () => {
     expect(explained(left)).toMatchInlineSnapshot(
       `"It left <duration> ago (<time>), revision <revision>: its connection closed and did not come back within its grace of <duration> (session <session>, last attached through <member>)."`,
     );
-  }, 30_000);
+  });
 
   it('tells a hung process by the time without a sign of life', async () => {
     registrars.get('hung')!.kill('SIGSTOP');
@@ -152,7 +152,7 @@ describe('why', () => {
     expect(explained(left)).toMatchInlineSnapshot(
       `"It left <duration> ago (<time>), revision <revision>: its session <session> expired: no sign of life for <duration>, last attached through <member>."`,
     );
-  }, 30_000);
+  });
 
   it('tells a client that deregistered it', async () => {
     await using client = connect(processes.endpoints);
@@ -161,7 +161,7 @@ describe('why', () => {
     expect(explained(left)).toMatchInlineSnapshot(
       `"It left <duration> ago (<time>), revision <revision>: a client deregistered it."`,
     );
-  }, 30_000);
+  });
 
   it('tells the operator who took it off, why, and that the id is kept off', async () => {
     const act = ['deregister', 'web/taken-off', '--for', '1h', '--reason', 'bad build'];
@@ -184,7 +184,7 @@ describe('why', () => {
     expect(explained(lifted)).toMatchInlineSnapshot(
       `"web/taken-off may register again; its id was refused by <operator>: "bad build", revision <revision>"`,
     );
-  }, 30_000);
+  });
 
   it('tells the operator who ended its session', async () => {
     const session = await sessionOf('revoked');
@@ -202,7 +202,7 @@ describe('why', () => {
       "error: no session <session>: it has ended, or never existed
         remedy: list them with \`rollcall sessions\`"
     `);
-  }, 30_000);
+  });
 
   it('tells a takeover, and that the place was kept', async () => {
     register('replaced', ports[IDS.length]!, '--takeover');
@@ -217,7 +217,7 @@ describe('why', () => {
       It was replaced <duration> ago (<time>), revision <revision>: another registration (at 127.0.0.1:<port>) took its id.
       Its place in the order was kept."
     `);
-  }, 30_000);
+  });
 
   it('tells who came back, and gives scripts the record', async () => {
     registrars.set('closed', register('closed', ports[0]!));
@@ -227,7 +227,7 @@ describe('why', () => {
     );
     expect(row.onRoll).toBe(true);
     expect(row.departures.map(({ reason }) => reason)).toEqual(['closed']);
-  }, 30_000);
+  });
 
   it('of nobody known says who is near, and how far the record reaches', async () => {
     const { code, err } = await run('why', 'web/kiled');
@@ -243,7 +243,7 @@ describe('why', () => {
         No instance has left wbe lately.
         remedy: list them with \`rollcall services\`; a new one is there once its first server has registered"
     `);
-  }, 30_000);
+  });
 
   it('of a service that nobody knows, `wait` says so once, and sends nobody to it', async () => {
     const { code, err } = await run('wait', 'nope', '--timeout', '3s');
@@ -254,7 +254,7 @@ describe('why', () => {
         remedy: list them with \`rollcall services\`; a new one is there once its first server has registered"
     `);
     expect(err).not.toContain('rollcall instances nope');
-  }, 30_000);
+  });
 });
 
 describe('drain', () => {
@@ -287,7 +287,7 @@ describe('drain', () => {
       "error: web/here is not drained: nothing to undo
         remedy: see \`rollcall services show web\`"
     `);
-  }, 30_000);
+  });
 
   it('leaves somebody UP unless it is forced', async () => {
     const all = ['web/here', 'web/closed', 'web/replaced'];
@@ -301,7 +301,7 @@ describe('drain', () => {
     const forced = await lines('drain', ...all, '--reason', 'x', '--force');
     expect(numbersIn(forced.at(-1)).slice(0, 2)).toEqual([0, 3]);
     await lines('undrain', ...all);
-  }, 30_000);
+  });
 
   it('changes nothing when one name was never heard of', async () => {
     const { code, err } = await run('drain', 'web/here', 'web/her', '--reason', 'x');
@@ -309,7 +309,7 @@ describe('drain', () => {
     expect(err).toMatch(/web\/her\b.*web\/here\b/);
     const why = await whyOnce('here', () => true);
     expect(why).toMatchObject({ instance: { state: 'UP' }, override: null });
-  }, 30_000);
+  });
 });
 
 describe('services and sessions', () => {
@@ -349,7 +349,7 @@ describe('services and sessions', () => {
       `"minimum healthy 50%"`,
     );
     expect(shown.join('\n')).toMatch(/\d+ closed/);
-  }, 30_000);
+  });
 
   it('that several operators set at the same time all stand', async () => {
     const keys = ['a', 'b', 'c'];
@@ -357,7 +357,7 @@ describe('services and sessions', () => {
     const { out } = await run('services', 'show', 'web', '-o', 'json');
     const { settings } = JSON.parse(out) as { settings: { fields: Record<string, string> } };
     expect(settings.fields).toMatchObject({ 'x-a': '1', 'x-b': '1', 'x-c': '1' });
-  }, 30_000);
+  });
 
   it('are found by service and label, and shown with what dies with them', async () => {
     const ids = await lines('sessions', '--service', 'web', '-o', 'name');
@@ -367,7 +367,7 @@ describe('services and sessions', () => {
     expect(shown[0]).toMatch(new RegExp(`^session +${ids[0]}$`));
     expect(shown.at(-1)).toMatch(/^ {2}\/services\/web\//);
     expect(await lines('sessions', '--label', 'nobody of that name', '-o', 'json')).toEqual(['[]']);
-  }, 30_000);
+  });
 
   it('what was done stands in the audit, newest first', async () => {
     const { out } = await run('events', 'audit', '-o', 'json');
@@ -383,5 +383,5 @@ describe('services and sessions', () => {
     ]);
     expect(acts[0]!.why).toBe('bad build');
     expect(await lines('events', 'audit', '--limit', '1')).toHaveLength(2);
-  }, 30_000);
+  });
 });

@@ -40,7 +40,7 @@ beforeAll(async () => {
   processes.endpoints = cluster.endpoints;
   httpAddress = cluster.members[0]!.httpAddress;
   client = connect(cluster.endpoints);
-}, 40_000);
+});
 
 afterAll(async () => {
   await processes.stopAll();
@@ -94,7 +94,7 @@ describe('signals', () => {
     expect(registrar.err).not.toContain('ebugger');
     registrar.kill('SIGTERM');
     expect((await registrar.ended).code).toBe(143);
-  }, 40_000);
+  });
 
   it.each(['SIGINT', 'SIGQUIT', 'SIGHUP', 'SIGUSR2'] as const)(
     'that end it let it drain first: %s',
@@ -124,7 +124,7 @@ describe('signals', () => {
     const drainsAtMs = performance.now();
     await registrar.ended;
     expect(performance.now() - drainsAtMs).toBeGreaterThan(POLLED_MS / 2);
-  }, 30_000);
+  });
 
   it('that stop it stop us, too, and both go on together', async () => {
     const registrar = wrap('stops', 'sh', '-c', 'echo pid $$; while :; do sleep 0.1; done');
@@ -136,7 +136,7 @@ describe('signals', () => {
     await expect.poll(() => states().includes('T'), PATIENCE).toBe(false);
     registrar.kill('SIGKILL');
     await registrar.ended;
-  }, 30_000);
+  });
 });
 
 /** `$0` and what follows is the command line. */
@@ -186,7 +186,7 @@ describe('its end', () => {
       await registrar.ended;
       expect([registrar.child.exitCode, registrar.child.signalCode]).toEqual([code, signal]);
     }
-  }, 40_000);
+  });
 });
 
 describe('as the first process of a container', () => {
@@ -224,7 +224,7 @@ describe('as the first process of a container', () => {
     process.kill(Number(children), 'SIGHUP');
     const [code] = await once(outer, 'exit');
     expect(code).toBe(5);
-  }, 30_000);
+  });
 });
 
 describe('without a cluster', () => {
@@ -252,14 +252,14 @@ describe('without a cluster', () => {
     member.kill('SIGTERM');
     await member.ended;
     rmSync(folder, { recursive: true });
-  }, 60_000);
+  });
 
   it('the program ends as promptly as it would alone', async () => {
     const [port] = await freePorts(1);
     const words = ['--endpoints', `127.0.0.1:${port}`, '--', 'sh', '-c', 'exit 4'];
     const registrar = processes.start('register', 'alone', ...words);
     expect((await registrar.ended).code).toBe(4);
-  }, 20_000);
+  });
 });
 
 describe('its address', () => {

@@ -71,7 +71,7 @@ test('ten registrations outlive the member that took them, and an election is wa
   while (!Array.isArray(heard.at(-1)))
     heard.push(await listedAt(cluster, other).catch(() => 'closed'));
   expect(heard.filter((said) => said !== 'closed' && said !== 500)).toEqual([all]);
-}, 60_000);
+});
 
 test('who registers while no majority answers is kept waiting until it does', async () => {
   const cluster = await TestCluster.start({ eureka: true });
@@ -82,4 +82,4 @@ test('who registers while no majority answers is kept waiting until it does', as
   await sleep(WITHOUT_LEADER_MS);
   for (const name of others) cluster.signal(name, 'SIGCONT');
   expect((await registered).status).toBe(204);
-}, 60_000);
+});

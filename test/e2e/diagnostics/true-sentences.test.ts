@@ -110,7 +110,7 @@ afterAll(async () => {
   if (missing !== undefined) return;
   await hosts.close();
   rmSync(folder, { recursive: true });
-}, 30_000);
+});
 
 /** On a machine that is quick, and reaches all. */
 const beside = (...line: readonly string[]) =>

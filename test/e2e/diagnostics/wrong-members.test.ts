@@ -59,7 +59,7 @@ test('a copy of a folder is no other member, and the folder it was copied from i
       remedy: if <tmp>/copy is not its directory, name that with --data"
   `);
   expect((await statusOf(cluster)).code).toBe(0);
-}, 60_000);
+});
 
 test('a member whose address changed is found there', async () => {
   const cluster = await TestCluster.start();
@@ -73,7 +73,7 @@ test('a member whose address changed is found there', async () => {
   run('serve', ...flags);
   const isWhole = async () => quorumOf(await statusOf(cluster)) === quorumOf(all);
   await until(isWhole, 'it counts again');
-}, 60_000);
+});
 
 test('a member of a build that is too old stops, says why here and there, and loses nothing', async () => {
   const next = KNOWN_VERSION + 1;
@@ -110,7 +110,7 @@ test('a member of a build that is too old stops, says why here and there, and lo
     .ended;
   expect(get.out).toContain('value');
   expect((await statusOf(cluster)).code).toBe(0);
-}, 60_000);
+});
 
 test('a member on an older copy of its folder is refilled before it counts again', async () => {
   const cluster = await TestCluster.start();
@@ -139,7 +139,7 @@ test('a member on an older copy of its folder is refilled before it counts again
     (await run('tree', 'get', '/kept', '--endpoints', clientAddress).ended).out;
   await until(async () => (await get()).includes('value'), 'it is refilled');
   expect((await statusOf(cluster)).code).toBe(0);
-}, 60_000);
+});
 
 test('a forgotten --listen does not pass a check; one that is meant does', async () => {
   const args = ['config', 'check', '--name', 'r1', '--data', '/tmp/rollcall-none'];
@@ -155,4 +155,4 @@ test('a forgotten --listen does not pass a check; one that is meant does', async
   expect(stable((await run(...args, ...mixed).ended).err)).toMatchInlineSnapshot(
     `"error: initial-members has r1 at 127.0.0.1, where r2 (10.0.0.2:8656) would look for it on its own machine: give it an address that all members reach"`,
   );
-}, 30_000);
+});

@@ -56,7 +56,7 @@ test('a server is killed under load: the table is complete, and p2c fails no ide
   const picture = readFileSync(join(folder, 'killed.svg'), 'utf8');
   expect(picture.match(/<polyline /g)?.length).toBeGreaterThanOrEqual(6);
   expect(picture).not.toMatch(/NaN|undefined|null|Infinity/);
-}, 60_000);
+});
 
 test.each([
   [['--policies', 'best'], /--policies: best is none of/],

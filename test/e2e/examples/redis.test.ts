@@ -26,7 +26,7 @@ test('a lost shard of a cache moves its own keys and no others, and takes them b
   expect(output).toContain('keys of others: 0 moved, 0 lost');
   expect(figure(output, /; (\d+) keys moved back/)).toBe(moved);
   expect(output).toContain('displaced for good: 0 keys; callers that disagree: 0');
-}, 60_000);
+});
 
 test('a primary that dies or hangs is replaced without losing a confirmed write', async (context) => {
   needs(context, missing || undefined);
@@ -35,4 +35,4 @@ test('a primary that dies or hangs is replaced without losing a confirmed write'
   for (const end of ends) expect(output).toContain(`confirmed, ${end}: another took writes after`);
   expect(output.match(/the old one: /g)).toHaveLength(2);
   expect(output.match(/lost: 0 of \d{3,} acknowledged; late: 0/g)).toHaveLength(2);
-}, 60_000);
+});

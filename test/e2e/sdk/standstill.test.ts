@@ -21,4 +21,4 @@ test('a process that stood still keeps the connection to its member', async () =
   await sleep(1_000);
   expect(warnings).toEqual([]);
   expect(session.state).toBe('CONNECTED');
-}, 60_000);
+});

@@ -81,7 +81,7 @@ test('members that are killed under every kind of object trouble nobody', async 
   expect(log).toContainEqual({ level: 'error', event, session, state: 'LOST' });
   const { service, id } = held.registration;
   expect(log).toContainEqual({ level: 'warn', service, id });
-}, 20_000);
+});
 
 test('a client that is closed under its calls fails them, and nothing else', async () => {
   const { cluster } = await setUp();

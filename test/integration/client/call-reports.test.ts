@@ -11,7 +11,7 @@ beforeAll(async () => {
   client = cluster.connect();
   for (const id of ['a', 'b'])
     await client.register('web', { address: '127.0.0.1', port: 80 }, { id });
-}, 30_000);
+});
 
 afterAll(() => cluster.close());
 
@@ -58,4 +58,4 @@ test('a thousand calls of three callers are counted exactly, and told by any mem
   expect(sum(minutes)).toBe(1_000);
   expect(silent).toEqual([]);
   expect((await client.calls()).services).toEqual(services);
-}, 30_000);
+});

@@ -36,4 +36,4 @@ test('observers see leaders in order while members are killed, and never an olde
   expect(new Set(won).size).toBe(40);
   expect(seen).toEqual([...seen].sort((a, b) => a - b));
   expect(seen.length).toBeGreaterThan(5);
-}, 30_000);
+});

@@ -182,4 +182,4 @@ test('members that are killed and started again let no answer overtake an event'
   expect(along.early).toEqual([]);
   expect(revisions.length).toBeGreaterThan(0);
   expect(revisions).toEqual([...new Set(revisions)].sort((a, b) => a - b));
-}, 60_000);
+});

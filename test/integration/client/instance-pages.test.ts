@@ -13,4 +13,4 @@ test('more instances than a page holds are all listed, in the order of joining',
   const { instances, revision } = await client.instances('many');
   expect(instances.map(({ id }) => id)).toEqual(ids);
   expect(revision).toBeGreaterThanOrEqual(taken.at(-1)!.revision);
-}, 30_000);
+});

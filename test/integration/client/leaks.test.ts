@@ -107,4 +107,4 @@ test('clients that are opened, used and closed', async () => {
   expect(getEventListeners(signal, 'abort').length).toBe(1);
   await expect.poll(resources, { timeout: 5_000 }).toBeLessThan(before + NOISE);
   expect(warnings).toEqual([]);
-}, 30_000);
+});

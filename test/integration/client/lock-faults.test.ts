@@ -47,4 +47,4 @@ test('twenty contenders never hold together while members are killed, paused and
     refused: 0,
   });
   await untilInLine(clients[0]!, path, 0);
-}, 60_000);
+});

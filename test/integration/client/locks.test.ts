@@ -313,7 +313,7 @@ describe('a holder', () => {
     expect(grantedMs - cutMs).toBeLessThan(SHORT_MS * 2);
     expect(granted.fencingToken).toBeGreaterThan(held.fencingToken);
     await granted.release();
-  }, 15_000);
+  });
 
   test('that dies keeps it until its session timeout: there is no grace to be short', async () => {
     const other = client();
@@ -328,7 +328,7 @@ describe('a holder', () => {
     await (await next).release();
     expect(performance.now() - diedMs).toBeGreaterThan(SHORT_MS * 0.6);
     expect(performance.now() - diedMs).toBeLessThan(SHORT_MS * 2);
-  }, 15_000);
+  });
 
   test('that cannot release in time is told the truth, and the node goes all the same', async () => {
     const other = client();
@@ -343,7 +343,7 @@ describe('a holder', () => {
     expect((await lineOf(other, path)).length).toBe(1);
     proxy.heal();
     await untilInLine(other, path, 0);
-  }, 15_000);
+  });
 
   test('of a create whose result is not known leaves no ghost', async () => {
     const one = client();

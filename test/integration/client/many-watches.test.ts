@@ -20,4 +20,4 @@ test('thousands of watches with long paths begin together, and again at another 
   await expect(client.get('/', { timeoutMs: 5_000 })).resolves.toBeDefined();
   await client.create(`/${long}2999`);
   await expect(first(watches[2_999]!, 'change')).resolves.toBe(1);
-}, 15_000);
+});

@@ -19,4 +19,4 @@ test('is STALE with its age while no quorum stands, never empty, and LIVE again 
   for (const { name } of own.members) own.resume(name);
   await expect.poll(() => value.state, { timeout: 10_000 }).toBe('LIVE');
   expect(new Set(states)).toEqual(new Set(['LIVE kept', 'STALE kept']));
-}, 30_000);
+});

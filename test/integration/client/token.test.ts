@@ -127,7 +127,7 @@ test('a server whose token has ended is back on the roll with the next one', asy
   await expect.poll(count, { timeout: PATIENCE_MS }).toBe(1);
   expect(registration.state).toBe('REGISTERED');
   await client.close();
-}, 60_000);
+});
 
 test.each([
   ['all roles', undefined],

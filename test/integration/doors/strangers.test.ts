@@ -120,7 +120,7 @@ describe('the port for clients', () => {
     expect(new Set(refused)).toEqual(new Set([String(status.RESOURCE_EXHAUSTED)]));
     const data = Buffer.alloc(1_000_000);
     await harness.call(services.Tree.Create, { path: '/long', data }, owner);
-  }, 30_000);
+  });
 
   test('answers questions about its methods without end, as long as somebody reads', async () => {
     await start();
@@ -129,7 +129,7 @@ describe('the port for clients', () => {
     await harness.call(services.Cluster.Status, {});
     await new Promise((resolve) => setTimeout(resolve, 1_000));
     expect(process.memoryUsage().rss - before).toBeLessThan(100 * 1024 * 1024);
-  }, 30_000);
+  });
 
   test('counts the answers that nobody read once, though their readers were cut off', async () => {
     await start();
@@ -148,7 +148,7 @@ describe('the port for clients', () => {
     const trailers = once(stream, 'trailers');
     stream.end().resume();
     expect((await trailers)[0]).toMatchObject({ 'grpc-status': `${status.RESOURCE_EXHAUSTED}` });
-  }, 30_000);
+  });
 });
 
 describe('the port for metrics and health', () => {

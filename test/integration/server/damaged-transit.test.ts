@@ -52,4 +52,4 @@ test('bytes flipped in a snapshot on its way', async () => {
   }
   await until(() => coreOf(member).tree.digest() === first!.tree.digest(), 20_000);
   expect(cluster.said.filter(({ event }) => event === 'member.fenced')).toEqual([]);
-}, 60_000);
+});

@@ -312,4 +312,4 @@ test('every metric moves with what it speaks of', async () => {
   expect(still.filter((name) => !book.hasMoved(name))).toEqual([]);
   for (const name of [...CONSTANT, 'rollcall_disk_free_bytes'])
     expect(book.highest(name)).toBeGreaterThan(0);
-}, 60_000);
+});

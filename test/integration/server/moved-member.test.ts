@@ -39,4 +39,4 @@ test('two of three decide when one of them has moved, and the third finds it lat
   expect(entries.map(({ action, subject }) => [action, subject])).toEqual([
     ['memberMove', second!.name],
   ]);
-}, 60_000);
+});

@@ -69,7 +69,7 @@ beforeAll(async () => {
   ends.push(async () => rmSync(folder, { recursive: true }));
   cluster = await startCluster({ onEnd: (end) => ends.push(end) });
   await stop('r3');
-}, 60_000);
+});
 
 afterAll(async () => {
   for (const end of ends.reverse()) await end();
@@ -144,7 +144,7 @@ test('the furthest log goes on as a cluster of one, and who comes back from befo
     code: 'REMOVED',
     message: ended,
   });
-}, 60_000);
+});
 
 /** A folder as a member of another cluster left it: 30 nodes, and a checkpoint of the first 20. */
 async function leftBehind(name: string): Promise<string> {

@@ -62,7 +62,7 @@ test('a later generation ends the members of the earlier one, restarts included'
   const left = await openStorage(config(0).dataDir);
   expect((await left.openLog()).recovered.runs.length).toBeGreaterThan(0);
   await left.close();
-}, 60_000);
+});
 
 test('a newcomer that waits while the majority is lost joins the recovered cluster by itself', async () => {
   const { folder, config, start, members } = await found();
@@ -81,4 +81,4 @@ test('a newcomer that waits while the majority is lost joins the recovered clust
   const recovered = await start({ ...config(0), dataDir: out });
   const { history } = recovered.service.status();
   expect((await joining).service.status()).toMatchObject({ history, leader: 'r1' });
-}, 60_000);
+});

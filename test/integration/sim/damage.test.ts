@@ -156,7 +156,7 @@ test(`${SEEDS} seeds of damage lose nothing`, async () => {
     expect([seed, cluster.problems, quarantines]).toEqual([seed, [], 4]);
     expect(cluster.acknowledged.length).toBeGreaterThan(100);
   }
-}, 60_000);
+});
 
 test('a member that lags is filled though the checkpoint of the leader has rotted under it', async () => {
   const cluster = await DamagedCluster.founded(9, SHORT_LOG);

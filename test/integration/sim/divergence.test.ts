@@ -167,4 +167,4 @@ test(`${SEEDS} seeds of divergence lose nothing`, async () => {
     expect(cluster.acknowledged.length).toBeGreaterThan(50);
   }
   expect(fencings).toBeGreaterThan(SEEDS);
-}, 60_000);
+});

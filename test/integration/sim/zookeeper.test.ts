@@ -23,4 +23,4 @@ test("clients of ZooKeeper's protocol are served through all faults", async () =
     expect(counts.get('zookeeper answers')).toBeGreaterThan(ANSWERS_MIN);
     if (++runs === SEEDS) return;
   }
-}, 60_000);
+});

@@ -20,7 +20,7 @@ beforeAll(async () => {
       close = end;
     },
   });
-}, 60_000);
+});
 
 afterAll(() => close?.());
 

@@ -38,7 +38,7 @@ test('C10: a member with a damaged log is refilled while the others serve', asyn
   await load.stop();
   expect(load.failures).toEqual([]);
   expect(await load.compare(clientOf([damaged.clientAddress]))).toEqual(NONE);
-}, 60_000);
+});
 
 test('C12: a member that may have lost its vote does not start, and names the remedy', async () => {
   const cluster = await TestCluster.start();
@@ -57,7 +57,7 @@ test('C12: a member that may have lost its vote does not start, and names the re
       remedy: a member found damaged data and does not serve it: see its log"
   `);
   await client.create('/b', '');
-}, 60_000);
+});
 
 async function follower(cluster: TestCluster): Promise<TestMember> {
   const leader = await cluster.untilLeader();

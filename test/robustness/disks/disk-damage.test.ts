@@ -37,7 +37,7 @@ beforeAll(async () => {
     },
   });
   victim = await memberOf(cluster, 'follower');
-}, 60_000);
+});
 
 afterAll(() => close?.());
 

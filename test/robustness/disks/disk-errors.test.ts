@@ -34,7 +34,7 @@ beforeAll(async () => {
       close = end;
     },
   });
-}, 60_000);
+});
 
 afterAll(() => close?.());
 
@@ -96,7 +96,7 @@ test('C6: after a failed write the next start writes the end of its log again', 
   expect(onLog[opened + 1]).toMatch(new RegExp(`pwrite.*, ${last}\\)`));
   await shared.restart(name);
   await proveNothingLost(rig);
-}, 60_000);
+});
 
 test('C5: a log that cannot be read keeps its member down, untouched', async (context) => {
   needs(context, straceMissing);
@@ -114,7 +114,7 @@ test('C5: a log that cannot be read keeps its member down, untouched', async (co
   shared.start(name);
   await shared.untilReady(name);
   await proveNothingLost(rig);
-}, 60_000);
+});
 
 test('C8: power lost under every member: what was acknowledged was on the disks', async (context) => {
   needs(context, ext4Missing);
@@ -129,7 +129,7 @@ test('C8: power lost under every member: what was acknowledged was on the disks'
   for (const name of names)
     expect(logEvents(rig.cluster.member(name).log)).not.toContain('quarantine.began');
   await proveNothingLost(rig);
-}, 60_000);
+});
 
 /** The last of those that share the cluster: this member does not come back to it. */
 test('C17: the data directory removed under a member: it stops, and does not come back as itself', async () => {
@@ -148,4 +148,4 @@ test('C17: the data directory removed under a member: it stops, and does not com
   await rig.load.stop();
   expect(rig.load.failures).toEqual([]);
   expect(await rig.load.compare()).toEqual({ lost: [], twice: [], unwanted: [] });
-}, 60_000);
+});

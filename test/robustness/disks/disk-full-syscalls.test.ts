@@ -29,7 +29,7 @@ test(`C3: no room for a leader's write of the log: another leads, and the write 
   cluster.start(leader.name);
   await cluster.untilReady(leader.name);
   await proveNothingLost(rig);
-}, 60_000);
+});
 
 test('C4: no room for a checkpoint: the member stops and comes back with the state before', async (context) => {
   needs(context, straceMissing);
@@ -48,4 +48,4 @@ test('C4: no room for a checkpoint: the member stops and comes back with the sta
   await cluster.untilReady(name);
   expect(logEvents(cluster.member(name).log)).not.toContain('quarantine.began');
   await proveNothingLost(rig);
-}, 60_000);
+});

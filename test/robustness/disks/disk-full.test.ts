@@ -40,7 +40,7 @@ test('C3: no room for the log of a member: it says so before, stops when it is s
   cluster.start('r2');
   await cluster.untilReady('r2');
   await proveNothingLost(rig);
-}, 60_000);
+});
 
 test('C4: no room for a state that is fetched: the member stops, and fetches it again with room', async (context) => {
   needs(context, tmpfsMissing);
@@ -61,4 +61,4 @@ test('C4: no room for a state that is fetched: the member stops, and fetches it 
   cluster.start('r2');
   await cluster.untilReady('r2');
   await proveNothingLost(rig);
-}, 60_000);
+});

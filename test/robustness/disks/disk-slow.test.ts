@@ -26,7 +26,7 @@ test('C1: syncs of 300 ms on a leader: it leads on, slower, and loses nothing', 
   expect(logEvents(rig.cluster.member(name).log)).not.toContain('disk.stalled');
   await end();
   await proveNothingLost(rig);
-}, 60_000);
+});
 
 test('C1: syncs of a second on a follower: the others wait for none of them', async (context) => {
   needs(context, straceMissing);
@@ -45,4 +45,4 @@ test('C1: syncs of a second on a follower: the others wait for none of them', as
   expect(busy.size).toBeGreaterThan(tenths / 2);
   await end();
   await proveNothingLost(rig);
-}, 60_000);
+});

@@ -44,7 +44,7 @@ beforeAll(async () => {
     },
   });
   victim = await memberOf(cluster, 'follower');
-}, 60_000);
+});
 
 afterAll(() => close?.());
 
@@ -109,7 +109,7 @@ test('C15: segments that were to be removed and are still there: dropped at the 
   copyFileSync(kept, old);
   expect(logEvents(await startsWell())).not.toContain('quarantine.began');
   expect(existsSync(old)).toBe(false);
-}, 60_000);
+});
 
 test('C13: a state that goes bad on its way is refused, and fetched again', async () => {
   const transit = afflicted({ limits: LIMITS, affliction: 'transit' });
@@ -121,7 +121,7 @@ test('C13: a state that goes bad on its way is refused, and fetched again', asyn
   await own.untilReady(name);
   await until(() => own.member(name).log.includes('does not match its digest'), 'it is refused');
   await proveNothingLost(rigged);
-}, 60_000);
+});
 
 test('C19: the same record damaged on a majority: the cluster halts, says so, and guesses nothing', async () => {
   const rigged = await startRig();
@@ -142,4 +142,4 @@ test('C19: the same record damaged on a majority: the cluster halts, says so, an
   await expect(attempt).rejects.toThrow();
   for (const { dataDir } of own.members.slice(0, 2))
     expect(readdirSync(dataDir).some((file) => file.startsWith('damaged-log-'))).toBe(true);
-}, 60_000);
+});

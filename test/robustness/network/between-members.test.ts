@@ -39,7 +39,7 @@ beforeAll(async () => {
   onEnd(() => client.close());
   roll = await LiveRoll.start({ endpoints, clients: 4, onEnd });
   await until(() => roll.size === 4, 'the watcher sees everyone');
-}, 60_000);
+});
 
 afterAll(async () => {
   for (const close of closings.reverse()) await close();

@@ -52,7 +52,7 @@ test('B11 a client that reaches only a member without a quorum is told so, and m
   expect(`${(await client.get('/before'))?.data}`).toBe('moved');
   undo();
   expect((await rig.direct().get('/before'))?.stat.modifyRevision).toBe(moved.revision);
-}, 60_000);
+});
 
 test('E13 the answers to session opens and sequential creates are lost: one session, one node each', async () => {
   const rig = await startRig();
@@ -78,7 +78,7 @@ test('E13 the answers to session opens and sequential creates are lost: one sess
   const summaries = [];
   for await (const session of rig.direct().admin.sessions()) summaries.push(session);
   expect(summaries.filter(({ timeoutMs }) => timeoutMs === 20_000)).toHaveLength(10);
-}, 60_000);
+});
 
 const HOLDER = fileURLToPath(new URL('../../support/programs/holder.mjs', import.meta.url));
 /** The sessions of locks live 10 s. */

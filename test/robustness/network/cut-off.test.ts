@@ -32,7 +32,7 @@ beforeAll(async () => {
   proxies = await Promise.all(
     targets.map((target, i) => LinkProxy.start({ target, seed: seed + i })),
   );
-}, 60_000);
+});
 
 afterAll(async () => {
   await Promise.all(proxies.map((proxy) => proxy.close()));

@@ -43,7 +43,7 @@ beforeAll(async () => {
   load = await WriteLoad.start(client, { perSecond: 100 });
   leader = await cluster.untilLeader();
   pid = member().pid;
-}, 60_000);
+});
 
 afterAll(async () => {
   await load.stop();

@@ -59,4 +59,4 @@ test('G1: members with certificates and a secret replace a lost disk, and let no
   const members = await client.members();
   expect(members.map(({ name }) => name).sort()).toEqual(['r1', 'r2', 'r3']);
   expect(cluster.member('r1').log).toMatch(WRONG_SECRET);
-}, 60_000);
+});

@@ -30,7 +30,7 @@ beforeAll(async () => {
       close = end;
     },
   });
-}, 60_000);
+});
 
 afterAll(() => close?.());
 
@@ -60,7 +60,7 @@ test('A13: no descriptors for another client: it waits, members and files go on'
   await proveNothingLost(rig);
   expect(cluster.member(name).pid).toBe(pid);
   await cluster.restart(name);
-}, 60_000);
+});
 
 function openSockets(address: string, count: number): Socket[] {
   const [host, port] = address.split(':') as [string, string];
@@ -121,7 +121,7 @@ test('A9: a tenth of a processor for the leader: slower or led by another, and n
   await untilWritten(rig.load, 200);
   await cluster.restart(name);
   await proveNothingLost(rig);
-}, 60_000);
+});
 
 test('A9: killed for the memory it takes: nothing acknowledged is lost', async (context) => {
   needs(context, memoryMissing);
@@ -133,4 +133,4 @@ test('A9: killed for the memory it takes: nothing acknowledged is lost', async (
   cluster.start(name);
   await cluster.untilReady(name);
   await proveAcknowledged(rig);
-}, 60_000);
+});

@@ -29,7 +29,7 @@ beforeAll(async () => {
       close = end;
     },
   });
-}, 60_000);
+});
 
 afterAll(() => close?.());
 
@@ -71,7 +71,7 @@ test('A8: the event loop of a leader blocked for five seconds: another leads, no
   expect(roll.leaves).toEqual([]);
   await proveNothingLost(rig);
   await heal(name);
-}, 60_000);
+});
 
 /** By the plain API, each call by itself. */
 function getOf(address: string, path: string): Promise<string> {
@@ -95,7 +95,7 @@ test('A10: an exception in the handler of a call: that call fails, the next is a
   expect(cluster.member(name).log).toContain('afflicted');
   await proveNothingLost(rig);
   expect(cluster.member(name).pid).toBe(pid);
-}, 60_000);
+});
 
 test.each([
   ['in what a stream asks', 'stream handler'],
@@ -126,7 +126,7 @@ test('A10: an exception in the core: the process ends, and the others serve', as
   await untilWritten(rig.load, 50);
   await heal(name);
   await proveNothingLost(rig);
-}, 60_000);
+});
 
 test('A12: a change that fails half made on one member: it ends, and replays the whole of it', async () => {
   const { name } = await afflict('apply', 'follower');
@@ -142,7 +142,7 @@ test('A12: a change that fails half made on one member: it ends, and replays the
   const own = clientOf([cluster.member(name).clientAddress]);
   expect((await own.get('/poison'))?.data.toString()).toBe('whole');
   await proveNothingLost(rig);
-}, 60_000);
+});
 
 test('D1: a leader whose wall clock jumps by hours: no expiry, no election, stamps only rise', async () => {
   const { name } = await afflict('clock', 'follower');
@@ -164,4 +164,4 @@ test('D1: a leader whose wall clock jumps by hours: no expiry, no election, stam
   expect(stamps.at(-1)! - stamps[0]!).toBeGreaterThan(1_800_000);
   await proveNothingLost(rig);
   await heal(name);
-}, 60_000);
+});

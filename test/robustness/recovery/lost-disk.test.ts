@@ -118,7 +118,7 @@ test('two of three disks emptied at once: both wait, and say what would help', a
   for (const name of ['r2', 'r3'])
     expect(cluster.member(name).log).toMatch(/r2, r3.*rollcall recover/);
   expect(cluster.member('r2').pid).toBeDefined();
-}, 60_000);
+});
 
 test('a member that an operator removed stays out until it is added again', async () => {
   const { cluster, client } = await startCluster();

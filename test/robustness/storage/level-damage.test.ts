@@ -57,7 +57,7 @@ test('a state with a damaged file is told from a whole one, whichever file and p
   expect(lines).toHaveLength(2 * SEEDS);
   expect([...seen]).toEqual(expect.arrayContaining(['damage', 'whole', 'older']));
   expect(memory).toBeLessThan(MEGABYTES_MAX);
-}, 60_000);
+});
 
 describe('tables of a state', () => {
   let directory: string;

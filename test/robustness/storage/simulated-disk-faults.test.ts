@@ -73,7 +73,7 @@ test(`${SEEDS} seeds of several kinds together lose nothing`, async () => {
     const { cluster } = await disturbed(seed, drawDiskFaults(new SeededRandom(~seed)));
     expect([seed, problemsOf(cluster)]).toEqual([seed, []]);
   }
-}, 60_000);
+});
 
 test('the atlas admits damage on a minority, and the next only when the last is made good', async () => {
   const cluster = await DamagedCluster.founded(1);

@@ -27,7 +27,7 @@ beforeAll(async () => {
   });
   processes.endpoints = cluster.endpoints;
   client = connect(cluster.endpoints);
-}, 40_000);
+});
 
 afterAll(async () => {
   await processes.stopAll();
@@ -80,7 +80,7 @@ describe('a server that runs already', () => {
     expect(err).toMatch(/http\/a DOWN\b.*\b500\b/);
     expect(err).toMatch(/http\/a DOWN\b.*\b200ms\b/);
     await until('http', undefined);
-  }, 40_000);
+  });
 
   it('is followed by connecting alone', async () => {
     const port = await closedPort();
@@ -95,7 +95,7 @@ describe('a server that runs already', () => {
       port,
     );
     await until('tcp', 'UP');
-  }, 40_000);
+  });
 
   it('is asked as gRPC servers are asked', async () => {
     const health = new HealthImplementation({ 'a.B': 'SERVING' });
@@ -106,7 +106,7 @@ describe('a server that runs already', () => {
     await until('grpc', 'DOWN');
     health.setStatus('a.B', 'SERVING');
     await until('grpc', 'UP');
-  }, 40_000);
+  });
 
   it('that is taken over ends its registrar, which says so', async () => {
     const port = await httpServer((_, response) => response.end());
@@ -117,7 +117,7 @@ describe('a server that runs already', () => {
     expect(code).toBe(1);
     expect(err).toMatch(/taken\/a.*REPLACED/);
     await until('taken', 'STARTING');
-  }, 40_000);
+  });
 });
 
 const SERVER = `
@@ -139,7 +139,7 @@ describe('a wrapped command', () => {
     expect((await registrar.ended).code).toBe(143);
     expect(registrar.err).toMatch(/wrapped.*SIGTERM.*draining/i);
     await until('wrapped', undefined);
-  }, 40_000);
+  });
 });
 
 describe('a static instance', () => {
@@ -162,7 +162,7 @@ describe('a static instance', () => {
     expect(dry.out).toContain('static');
     await client.deregister('static', 'a');
     expect(await stateOf('static')).toBeUndefined();
-  }, 20_000);
+  });
 
   it('is kept true by its check, and stays as it is when that ends', async () => {
     let status = 200;
@@ -178,7 +178,7 @@ describe('a static instance', () => {
       `"rollcall: kept/a stays DOWN"`,
     );
     expect(await stateOf('kept')).toBe('DOWN');
-  }, 20_000);
+  });
 });
 
 describe('a server behind a translated port', () => {
@@ -191,7 +191,7 @@ describe('a server behind a translated port', () => {
     register('outer', port, '--advertise', outer, '--check', '/health');
     await until('outer', 'UP');
     expect(await urlOf('outer')).toBe(URL_THERE);
-  }, 20_000);
+  });
 
   it('is UP once its command listens', async () => {
     const serve = "require('http').createServer((_, to) => to.end()).listen(process.env.PORT)";
@@ -199,13 +199,13 @@ describe('a server behind a translated port', () => {
     processes.start('register', 'outer-wrapped', '--id', 'a', ...words);
     await until('outer-wrapped', 'UP');
     expect(await urlOf('outer-wrapped')).toBe(URL_THERE);
-  }, 20_000);
+  });
 
   it('is refused a place that is none', async () => {
     const { code, err } = await processes.run('register', 'x', '--port', '1', '--advertise', 'web');
     expect(code).toBe(2);
     expect(err).toContain('HOST:PORT');
-  }, 20_000);
+  });
 });
 
 describe('a dry run', () => {
@@ -241,7 +241,7 @@ describe('a dry run', () => {
         so       it would replace 127.0.0.1:<port>"
     `);
     expect((await client.instances('dry')).instances).toMatchObject([{ id: 'a', port }]);
-  }, 20_000);
+  });
 
   it('says that only the local checks were made where no cluster answers', async () => {
     const line = ['--endpoints', '127.0.0.1:1', 'register', 'dry', '--dry-run'];
@@ -252,5 +252,5 @@ describe('a dry run', () => {
         remedy: see whether its members run, or name the client addresses (port 8655) of others with --endpoints or ROLLCALL_ENDPOINTS; \`rollcall dev\` starts a cluster to try things out"
     `);
     expect((await processes.run(...line, '--port', '0')).code).toBe(2);
-  }, 20_000);
+  });
 });

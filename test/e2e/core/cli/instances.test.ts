@@ -31,7 +31,7 @@ beforeAll(async () => {
   ports = await freePorts(4);
   watch = processes.start('watch', 'web', '-o', 'json');
   await seen((line) => line.type === 'snapshot');
-}, 40_000);
+});
 
 afterAll(async () => {
   await processes.stopAll();
@@ -75,14 +75,14 @@ describe('the roll', () => {
     expect(revisions).toEqual([...revisions].sort((x, y) => x - y));
     const { out } = await processes.run('instances', 'web', '-o', 'name');
     expect(out).toBe('a\nb\nc\n');
-  }, 20_000);
+  });
 
   it('a second live process with an id in use is turned away', async () => {
     const { code, err } = await register('c', ports[3]!).ended;
     expect(code).toBe(1);
     expect(err).toContain('ID_IN_USE');
     expect(err).toContain('--takeover');
-  }, 20_000);
+  });
 
   it('a killed registrar leaves within 2.6 seconds, and its command with it', async () => {
     const before = linesOf(watch).length;
@@ -91,7 +91,7 @@ describe('the roll', () => {
     const leave = await seen((line) => line.type === 'leave', before);
     expect(performance.now() - killed).toBeLessThan(2_600);
     expect(leave).toMatchObject({ reason: 'disconnected', instance: { id: 'a' } });
-  }, 20_000);
+  });
 
   it('one that starts again within its grace keeps its place: one change, nothing else', async () => {
     const before = linesOf(watch).length;
@@ -103,7 +103,7 @@ describe('the roll', () => {
     const leftMs = killed + GRACE_MS + 500 - performance.now();
     await new Promise((resolve) => setTimeout(resolve, leftMs));
     expect(linesAbout(PATIENT, before)).toEqual(['change']);
-  }, 20_000);
+  });
 
   it('a stopped registrar leaves 9.3 to 10.6 seconds after it was stopped', async () => {
     const before = linesOf(watch).length;
@@ -114,5 +114,5 @@ describe('the roll', () => {
     expect(leave).toMatchObject({ reason: 'expired', instance: { id: 'b' } });
     expect(took).toBeGreaterThan(9_300);
     expect(took).toBeLessThan(10_600);
-  }, 25_000);
+  });
 });

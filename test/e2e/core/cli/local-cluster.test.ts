@@ -70,7 +70,7 @@ test('dev is ready, tells where, and leaves nothing behind', async () => {
   for (const port of [base, base + 10, base + 20]) {
     expect(await answers(`127.0.0.1:${port + 2}`)).toBe(false);
   }
-}, 40_000);
+});
 
 test('dev looks after services of this machine that leave that to Consul, at once', async () => {
   const base = await freeBasePort();
@@ -85,7 +85,7 @@ test('dev looks after services of this machine that leave that to Consul, at onc
     const said = await fetch(url, { method: 'PUT', body });
     expect([said.status, await said.text()]).toEqual([200, '']);
   }
-}, 40_000);
+});
 
 test('the demonstration shows a bad version that gets some users, and is taken back', async () => {
   const folder = temporaryFolder();
@@ -96,7 +96,7 @@ test('the demonstration shows a bad version that gets some users, and is taken b
   expect(await line('nobody gets version=8 any more')).toMatch(/version=8\D+\d+\D+\d+/);
   demo.kill('SIGINT');
   expect((await demo.ended).code).toBe(0);
-}, 60_000);
+});
 
 test('dev that is interrupted before it is ready ends at once, not when it would have given up', async () => {
   const folder = temporaryFolder();
@@ -107,7 +107,7 @@ test('dev that is interrupted before it is ready ends at once, not when it would
   expect((await dev.ended).code).toBe(0);
   expect(performance.now() - begin).toBeLessThan(12_000);
   expect(readdirSync(folder)).toEqual([]);
-}, 40_000);
+});
 
 test('members do not outlive a supervisor that is killed', async () => {
   const folder = temporaryFolder();
@@ -117,7 +117,7 @@ test('members do not outlive a supervisor that is killed', async () => {
   expect(await answers(`127.0.0.1:${base + 2}`)).toBe(true);
   dev.kill('SIGKILL');
   await until(async () => !(await answers(`127.0.0.1:${base + 2}`)), 'the member ends');
-}, 40_000);
+});
 
 test('a named folder is kept, and the cluster comes back from it', async () => {
   const folder = temporaryFolder();
@@ -129,7 +129,7 @@ test('a named folder is kept, and the cluster comes back from it', async () => {
     expect((await dev.ended).code).toBe(0);
     expect(existsSync(join(folder, 'kept', 'r1'))).toBe(true);
   }
-}, 40_000);
+});
 
 test('dev grows from one member to three in the same folder, and says that it does not shrink', async () => {
   const folder = temporaryFolder();
@@ -158,7 +158,7 @@ test('dev grows from one member to three in the same folder, and says that it do
     "error: kept holds a cluster of 3 members
       remedy: --members 3, or another folder with --data"
   `);
-}, 60_000);
+});
 
 test('a port in use is named, with the next base that is free', async () => {
   const folder = temporaryFolder();
@@ -171,7 +171,7 @@ test('a port in use is named, with the next base that is free', async () => {
   expect(numbersIn(err)).toContain(base + 11);
   expect(err).toMatch(/--base-port \d+/);
   expect(existsSync(join(folder, '.rollcall'))).toBe(false);
-}, 20_000);
+});
 
 test.each(['dev', 'demo'])(
   '%s says that a folder cannot be had, and ends',
@@ -201,7 +201,7 @@ test('dev ends when a member cannot start, and passes on why', async () => {
     error: member r2 could not start
       remedy: see above what it says"
   `);
-}, 30_000);
+});
 
 test('dev in a folder that cannot be written to runs, and says how programs find it', async () => {
   const folder = temporaryFolder();
@@ -214,7 +214,7 @@ test('dev in a folder that cannot be written to runs, and says how programs find
   const { code, err } = await dev.ended;
   expect(code).toBe(0);
   expect(err).toContain(`ROLLCALL_ENDPOINTS=127.0.0.1:${base}`);
-}, 30_000);
+});
 
 test('serve refuses flags that cannot work, saying each problem', async () => {
   const folder = temporaryFolder();
@@ -223,11 +223,11 @@ test('serve refuses flags that cannot work, saying each problem', async () => {
   expect(code).toBe(2);
   expect(err).toMatch(/--initial-members.*\br1\b/);
   expect(existsSync(join(folder, 'd'))).toBe(false);
-}, 20_000);
+});
 
 test('a member ends well on SIGTERM, even while it waits for the other founders', async () => {
   const cluster = await TestCluster.create({ members: 3 });
   cluster.start('r1');
   await until(() => existsSync(cluster.member('r1').dataDir), 'r1 writes');
   expect(await cluster.stop('r1')).toEqual({ code: 0, signal: null });
-}, 20_000);
+});

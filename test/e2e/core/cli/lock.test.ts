@@ -49,7 +49,7 @@ describe('a command behind a lock', () => {
     const [one, other] = [await first.ended, await second.ended];
     expect([one.code, other.code]).toEqual([7, 0]);
     expect(BigInt(other.out)).toBeGreaterThan(BigInt(one.out.split('\n')[1]!));
-  }, 40_000);
+  });
 
   it('does not run when it is not had in time: exit code 1, or the one that was asked for', async () => {
     const holder = await holding('busy');
@@ -63,7 +63,7 @@ describe('a command behind a lock', () => {
     );
     holder.kill('SIGTERM');
     expect((await holder.ended).code).toBe(143);
-  }, 40_000);
+  });
 
   it('has the path and a token that rises, and gives the lock back at once', async () => {
     const script = 'echo $ROLLCALL_LOCK $ROLLCALL_FENCING_TOKEN';
@@ -74,7 +74,7 @@ describe('a command behind a lock', () => {
     }
     expect(seen.map(([path]) => path)).toEqual(['/own/place', '/own/place']);
     expect(Number(seen[1]![1])).toBeGreaterThan(Number(seen[0]![1]));
-  }, 40_000);
+  });
 
   it('leaves the line when it is told to end while it waits', async () => {
     const holder = await holding('line');
@@ -85,7 +85,7 @@ describe('a command behind a lock', () => {
     expect(await inLine('line')).toBe(1);
     holder.kill('SIGTERM');
     await holder.ended;
-  }, 40_000);
+  });
 
   it('ends with the process that held the lock for it, before the next one can have it', async () => {
     const holder = await holding('killed');
@@ -93,7 +93,7 @@ describe('a command behind a lock', () => {
     holder.kill('SIGKILL');
     const next = processes.start('lock', 'killed', '--', 'sh', '-c', `kill -0 ${pid} || echo gone`);
     expect((await next.ended).out).toBe('gone\n');
-  }, 40_000);
+  });
 
   it('is told to end when the lock was taken away, and says so', async () => {
     const holder = await holding('taken', 'echo told; exit 0');
@@ -103,7 +103,7 @@ describe('a command behind a lock', () => {
     expect(stable(err).split('\n').at(-2)).toMatchInlineSnapshot(
       `"error: the lock /locks/taken may be lost: sh was ended"`,
     );
-  }, 40_000);
+  });
 
   it('waits for a cluster that answers nobody, and runs once it does', async () => {
     rig.cluster.signal('r1', 'SIGSTOP');
@@ -116,7 +116,7 @@ describe('a command behind a lock', () => {
       rig.cluster.signal('r1', 'SIGCONT');
     }
     expect(await waiting.ended).toMatchObject({ code: 0, out: 'ran\n' });
-  }, 60_000);
+  });
 
   it('is told to end, then killed, before a cluster that it cannot hear may give the lock away', async () => {
     const holder = await holding('deaf', 'echo told');
@@ -132,5 +132,5 @@ describe('a command behind a lock', () => {
     } finally {
       rig.cluster.signal('r1', 'SIGCONT');
     }
-  }, 60_000);
+  });
 });

@@ -53,7 +53,7 @@ it('writes several files, each when it differs, and tells the reader after the w
   expect(statSync(at('two')).ino).toBe(untouched);
   expect(statSync(at('one')).mode & 0o777).toBe(0o664);
   expect(readdirSync(folder).sort()).toEqual(['one', 'one.in', 'told', 'two', 'two.in']);
-}, 60_000);
+});
 
 it('tells nobody of a change that no file shows', async () => {
   const server = await register('calm', 'a');
@@ -66,7 +66,7 @@ it('tells nobody of a change that no file shows', async () => {
   await register('calm', 'b');
   await expect.poll(() => read('calm'), PATIENCE).toBe('a b ');
   await expect.poll(() => read('told'), PATIENCE).toBe('told\ntold\n');
-}, 60_000);
+});
 
 it('repeats a command that failed until it succeeds, with what is true by then', async () => {
   await register('fails', 'a');
@@ -79,7 +79,7 @@ it('repeats a command that failed until it succeeds, with what is true by then',
   await expect.poll(() => read('taken'), PATIENCE).toBe('a b ');
   rendering.kill('SIGTERM');
   expect((await rendering.ended).code).toBe(143);
-}, 60_000);
+});
 
 it('takes a service that is not there for one that may come, and says so', async () => {
   await register('shop', 'a');
@@ -93,7 +93,7 @@ it('takes a service that is not there for one that may come, and says so', async
     "rollcall: nobody is registered as shpo: files are written without it
     no service 'shpo'; did you mean shop?"
   `);
-}, 60_000);
+});
 
 it('shows what a template makes, and says when the command failed', async () => {
   await register('shown', 'a');
@@ -112,7 +112,7 @@ it('shows what a template makes, and says when the command failed', async () => 
     ]
   `);
   expect(read('shown')).toBe('a ');
-}, 60_000);
+});
 
 it('refuses what cannot be meant', async () => {
   const place = template('wrong');
@@ -144,7 +144,7 @@ it('refuses what cannot be meant', async () => {
   expect(missing.err).toContain('no such file');
   const nowhere = await processes.run('render', '--once', `${template('web')}/of/none`);
   expect(nowhere).toMatchObject({ code: 1 });
-}, 60_000);
+});
 
 it('heeds a split: weights that make the same share, and at 0 a version that nobody has', async () => {
   const split = (weight: number) =>
@@ -164,4 +164,4 @@ it('heeds a split: weights that make the same share, and at 0 a version that nob
   await expect.poll(() => read('shared'), PATIENCE).toBe('a:256 b:256 c:128 ');
   await split(0);
   await expect.poll(() => read('shared'), PATIENCE).toBe('a:100 b:100 ');
-}, 60_000);
+});

@@ -22,7 +22,7 @@ beforeAll(async () => {
   const onEnd = (close: () => Promise<void>) => (closeCluster = close);
   cluster = await TestCluster.start({ members: 1, zookeeper: true, onEnd });
   processes.endpoints = cluster.endpoints;
-}, 40_000);
+});
 
 afterAll(async () => {
   await processes.stopAll();
@@ -58,7 +58,7 @@ describe('data', () => {
     expect(readFileSync(out).equals(data)).toBe(true);
     const { out: json } = await tree('get', '/binary', '-o', 'json');
     expect(JSON.parse(json)).toMatchObject({ encoding: 'base64', data: data.toString('base64') });
-  }, 20_000);
+  });
 
   it('comes from standard input', async () => {
     const env = { ...process.env, ROLLCALL_ENDPOINTS: processes.endpoints.join(',') };
@@ -66,7 +66,7 @@ describe('data', () => {
     set.child.stdin!.end('now\n');
     expect((await set.ended).code).toBe(0);
     expect((await tree('get', '/stamp')).out).toBe('now\n');
-  }, 20_000);
+  });
 
   it('is replaced only at the version that was named', async () => {
     await lines('create', '/counter', '0');
@@ -79,7 +79,7 @@ describe('data', () => {
     expect(err).toContain('BAD_VERSION');
     expect((await tree('rm', '/counter', '--version', '0', '--dry-run')).code).toBe(1);
     await lines('rm', '/counter', '--version', '1');
-  }, 20_000);
+  });
 });
 
 describe('nodes', () => {
@@ -101,7 +101,7 @@ describe('nodes', () => {
     );
     const long = await lines('ls', '-l', '/jobs/open');
     expect(long[1]).toMatch(/^persistent +0 +1 +0 +\d+ +- +\S+ +j-0000000000$/);
-  }, 20_000);
+  });
 
   it('that are ephemeral live as long as their command, whose exit code is ours', async () => {
     const over = `${temporaryFile(Buffer.alloc(0))}-over`;
@@ -126,7 +126,7 @@ describe('nodes', () => {
       "error: no node /e
         remedy: see what is there with \`rollcall tree ls /\`"
     `);
-  }, 20_000);
+  });
 
   it('that are ephemeral without a command live until Ctrl-C', async () => {
     const holder = processes.start('tree', 'create', '/until', '--ephemeral');
@@ -135,7 +135,7 @@ describe('nodes', () => {
     holder.kill('SIGINT');
     expect((await holder.ended).code).toBe(0);
     expect((await tree('get', '/until')).code).toBe(1);
-  }, 20_000);
+  });
 
   it.each([
     ['/at-once', ['tree', 'create', '/at-once', '--ephemeral']],
@@ -167,7 +167,7 @@ describe('nodes', () => {
       "rollcall: created /held, until this command ends
       error: /held is gone: <cause>"
     `);
-  }, 30_000);
+  });
 
   it('that are not there are answered with what is near', async () => {
     expect((await tree('get', '/stmp')).err).toEqual(mentioning('/stmp', '/stamp'));
@@ -177,7 +177,7 @@ describe('nodes', () => {
       "error: no node /jops/open: / has no 'jops'; did you mean /jobs?
         remedy: see what is there with \`rollcall tree ls /\`"
     `);
-  }, 20_000);
+  });
 });
 
 describe('what stood before', () => {
@@ -215,7 +215,7 @@ describe('what stood before', () => {
     expect(stable((await tree('diff', path, '1')).err).split('\n')[0]).toMatchInlineSnapshot(
       `"error: no value of revision <revision> is kept"`,
     );
-  }, 60_000);
+  });
 });
 
 describe('removing', () => {
@@ -231,7 +231,7 @@ describe('removing', () => {
       `"/old removed, 3 nodes, revision <revision>"`,
     );
     expect((await tree('ls', '/old')).code).toBe(1);
-  }, 20_000);
+  });
 
   it('more than one change takes goes in parts, from below, and says so', async () => {
     await using client = connect(processes.endpoints);
@@ -251,7 +251,7 @@ describe('removing', () => {
       `"/large removed, 11012 nodes in <n> changes, revision <n>"`,
     );
     expect(await client.get('/large')).toBeUndefined();
-  }, 60_000);
+  });
 });
 
 describe('watching', () => {
@@ -274,7 +274,7 @@ describe('watching', () => {
       shown.find((line) => line.includes('changed  /watched')),
     );
     await again.until(({ lines: shown }) => shown.find((line) => line.includes('deleted')));
-  }, 30_000);
+  });
 });
 
 describe('bounds', () => {
@@ -301,7 +301,7 @@ describe('bounds', () => {
     );
     await lines('quota', '/team', '--lift');
     await lines('set', '/team/a', 'y'.repeat(5000));
-  }, 30_000);
+  });
 
   it('of an access list stop who is not on it', async () => {
     await lines('create', '/closed', 'x', '--acl', 'world:anyone:ra');
@@ -313,7 +313,7 @@ describe('bounds', () => {
     );
     await lines('set', '/closed', 'y');
     expect(await lines('acl', '/stamp')).toEqual(['world:anyone:cdrwa']);
-  }, 30_000);
+  });
 });
 
 describe('a copy of a subtree into itself', () => {

@@ -31,7 +31,7 @@ beforeAll(async () => {
   env = { ...process.env, ROLLCALL_ENDPOINTS: cluster.endpoints.join() };
   server = createServer(({ url }, response) => response.end(`orders of ${url}`));
   await cluster.connect().register('orders', server.listen(0, '127.0.0.1'));
-}, 30_000);
+});
 
 afterAll(async () => {
   await cluster.close();
@@ -68,4 +68,4 @@ test('serve( puts an application on the roll, and takes it off when it is told t
   child.kill('SIGTERM');
   expect(await ended).toBe(0);
   await expect.poll(() => web.instances).toEqual([]);
-}, 40_000);
+});

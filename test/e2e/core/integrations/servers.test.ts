@@ -71,7 +71,7 @@ test('SIGTERM while the cluster is out of reach: it ends by itself all the same'
   child.kill('SIGTERM');
   expect(await ended).toEqual([0, null]);
   expect(performance.now() - startMs).toBeLessThan(10_000);
-}, 15_000);
+});
 
 test('importing it loads no framework and nothing of the client', async () => {
   const path = fileURLToPath(new URL('../../../support/programs/loads.mjs', import.meta.url));

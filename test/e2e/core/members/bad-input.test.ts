@@ -37,7 +37,7 @@ beforeAll(async () => {
   roll = await LiveRoll.start({ endpoints, clients: 3, onEnd });
   await until(() => roll.size === 3, 'the watcher sees everyone');
   pids = cluster.members.map(({ pid }) => pid);
-}, 60_000);
+});
 
 afterAll(async () => {
   for (const close of closings.reverse()) await close();
@@ -136,7 +136,7 @@ test('raw bytes on every port, also of the dashboard', async () => {
       await Promise.all(ports.map((port) => throwAt(port, piece)));
     }
   });
-}, 60_000);
+});
 
 test('requests that are too large, too deep, or of another type: refused, each by its status', async () => {
   const to = clientPorts().map(dial);
@@ -158,7 +158,7 @@ test('requests that are too large, too deep, or of another type: refused, each b
       expect([path, ...codes]).toEqual([path, wanted, wanted, wanted]);
     }
   });
-}, 60_000);
+});
 
 test('random bytes as every message of the public API', async () => {
   const [to] = clientPorts().map(dial);
@@ -172,7 +172,7 @@ test('random bytes as every message of the public API', async () => {
     const frames = Array.from({ length: 20 }, (_, i) => [bytes(i * 11), bytes(40)]);
     await Promise.all(frames.map((pair) => stream(to!, '/rollcall.v1.Sessions/Stream', pair)));
   });
-}, 60_000);
+});
 
 test('random and foreign messages on the peer port: no leader is moved by them', async () => {
   const to = peerPorts().map(dial);
@@ -202,4 +202,4 @@ test('random and foreign messages on the peer port: no leader is moved by them',
   expect(await client.get('/by-the-wrong-door')).toBeUndefined();
   expect(await cluster.untilLeader()).toBe(leader);
   expect((await client.status()).term).toBe(term);
-}, 60_000);
+});

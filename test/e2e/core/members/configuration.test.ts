@@ -95,7 +95,7 @@ test('a member serves from its file', async () => {
   const roll = connect(`127.0.0.1:${client}`);
   onTestFinished(() => roll.close());
   expect((await roll.get('/', { timeoutMs: 15_000 }))?.path).toBe('/');
-}, 30_000);
+});
 
 test('settings meant for a member do not reach the members of a local cluster', async () => {
   const base = await freeBasePort();
@@ -109,4 +109,4 @@ test('settings meant for a member do not reach the members of a local cluster', 
   expect(ready).toContain(`127.0.0.1:${base}`);
   dev.kill('SIGINT');
   expect((await dev.ended).code).toBe(0);
-}, 30_000);
+});

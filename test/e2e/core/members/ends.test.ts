@@ -45,4 +45,4 @@ it('a local cluster that is ended by Ctrl-\\ leaves no file and no member', asyn
   dev.kill('SIGQUIT');
   expect((await dev.ended).code).toBe(0);
   expect(existsSync(join(folder, '.rollcall'))).toBe(false);
-}, 40_000);
+});

@@ -33,7 +33,7 @@ beforeAll(async () => {
   onEnd(() => client.close());
   roll = await LiveRoll.start({ endpoints, clients: REGISTRARS, onEnd });
   await until(() => roll.size === REGISTRARS, 'the watcher sees everyone');
-}, 60_000);
+});
 
 afterAll(async () => {
   for (const close of closings.reverse()) await close();

@@ -27,7 +27,7 @@ beforeAll(async () => {
     },
   });
   client = connect(cluster.endpoints);
-}, 60_000);
+});
 
 afterAll(async () => {
   await client?.close();
@@ -68,7 +68,7 @@ test('C18: a second process on the data of a member is refused, by name of the f
   `);
   expect(err).not.toMatch(/^\s+at /m);
   await cluster.untilReady('r1');
-}, 30_000);
+});
 
 test('a member that is to end with its standard input, and has none, ends in order', async () => {
   const flags = await flagsOfAnother();
@@ -77,7 +77,7 @@ test('a member that is to end with its standard input, and has none, ends in ord
   const { code, err } = await started.ended;
   expect(err).not.toContain('Error');
   expect(code).toBe(0);
-}, 30_000);
+});
 
 test.each(['--client-port', '--peer-port', '--http-port'])(
   '%s in use: the message names it and a remedy',
@@ -127,4 +127,4 @@ test('C17: an emptied disk keeps its member out, and the other two serve on', as
   cluster.start('r2');
   expect((await cluster.exited('r2')).code).toBe(4);
   expect(exitMessage(cluster.member('r2').log)).toContain('--join');
-}, 60_000);
+});

@@ -32,7 +32,7 @@ beforeAll(async () => {
   processes.endpoints = cluster.endpoints;
   const file = (name: string) => join(certs, name);
   known = ['--ca', file('ca.crt'), '--cert', file('web.crt'), '--key', file('web.key')];
-}, 60_000);
+});
 
 afterAll(async () => {
   await processes.stopAll();

@@ -39,7 +39,7 @@ beforeAll(async () => {
   await linkDependencies(Object.keys(manifest.dependencies));
   await write('package.json', '{ "name": "user", "private": true }');
   cluster = await startTestCluster({ members: 1 });
-}, 60_000);
+});
 
 afterAll(async () => {
   await cluster?.close();

@@ -108,7 +108,7 @@ beforeAll(async () => {
   const args = ['dev', '--demo', '--base-port', String(basePort)];
   demo = new Process(args, environment, { cwd: folder, withInput: true });
   await demo.until(({ lines }) => lines.find((line) => line.startsWith('ready  ')));
-}, 60_000);
+});
 
 afterAll(async () => {
   demo.kill('SIGTERM');
@@ -116,7 +116,7 @@ afterAll(async () => {
   const left = existsSync(join(folder, '.rollcall'));
   rmSync(folder, { recursive: true, force: true });
   expect({ code, left }).toEqual({ code: 0, left: false });
-}, 30_000);
+});
 
 test('every block is of a kind that is run here', () => {
   expect(BLOCKS.map(({ language }) => language).sort()).toEqual(
@@ -140,7 +140,7 @@ test('npm start ends when npm is told to', async () => {
   npm.kill('SIGTERM');
   const soon = new Promise<boolean>((resolve) => setTimeout(resolve, 15_000, false));
   expect(await Promise.race([closed, soon])).toBe(true);
-}, 60_000);
+});
 
 describe('the demonstration', () => {
   test('says what the README shows', async () => {
@@ -153,7 +153,7 @@ describe('the demonstration', () => {
       );
       await demo.until(({ lines }) => lines.find((line) => joined.test(line)));
     }
-  }, 30_000);
+  });
 
   test('stops a server by s: it drains, leaves, comes back, and no request fails', async () => {
     demo.child.stdin!.write('s');
@@ -163,7 +163,7 @@ describe('the demonstration', () => {
     }
     const joins = ({ lines }: Process) => lines.filter((line) => line.includes('join   web/blue'));
     await demo.until((process) => joins(process)[1]);
-  }, 30_000);
+  });
 
   test('kills the leader by k: writes pause shortly, and no request fails', async () => {
     demo.child.stdin!.write('k');
@@ -172,7 +172,7 @@ describe('the demonstration', () => {
     const [, gapMs, failed] = pattern.exec(line)!;
     expect(Number(failed)).toBe(0);
     expect(Number(gapMs)).toBeLessThan(5_000);
-  }, 40_000);
+  });
 });
 
 describe('beside it, in the same folder', () => {
@@ -193,14 +193,14 @@ describe('beside it, in the same folder', () => {
       lines.find((line) => line.includes('join') && line.includes(String(port))),
     );
     expect(joined).toBeDefined();
-  }, 40_000);
+  });
 
   test('a server registers itself, and a caller finds it', async () => {
     const server = startModule('register.mjs', REGISTER);
     expect(await seen(server, /^.*REGISTERED.*$/m)).toMatch(/^\S+-\d+ REGISTERED http:\/\/\S+$/);
     const caller = startModule('discover.mjs', DISCOVER);
     expect(await seen(caller, /^hi$/m)).toBe('hi');
-  }, 40_000);
+  });
 });
 
 test('the package that npm makes is the one that the README installs', async () => {
@@ -224,7 +224,7 @@ test('the command for several machines is one that a member takes', async () => 
   await member.until(({ err }) => (err.includes('controls it') ? true : undefined));
   member.kill('SIGTERM');
   expect((await member.ended).code).toBe(0);
-}, 30_000);
+});
 
 test('the built command is the one that npx finds', async () => {
   const linked = join(ROOT, 'node_modules', '.bin', 'rollcall');

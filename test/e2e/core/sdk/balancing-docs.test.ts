@@ -36,7 +36,7 @@ beforeAll(async () => {
   cluster = await startTestCluster({ members: 1 });
   server = createServer((_, response) => response.end('hello from web'));
   await cluster.connect().register('web', server.listen(0, '127.0.0.1'), { id: 'w1' });
-}, 30_000);
+});
 
 afterAll(async () => {
   await cluster.close();

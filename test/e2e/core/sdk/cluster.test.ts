@@ -17,7 +17,7 @@ const onEnd = (close: () => Promise<void>) => void ends.push(close);
 
 beforeAll(async () => {
   cluster = await TestCluster.start({ members: 3, onEnd });
-}, 30_000);
+});
 
 afterAll(async () => {
   for (const end of ends) await end();
@@ -255,7 +255,7 @@ describe('a member that hangs', () => {
     expect(registration.state).toBe('REGISTERED');
     cluster.signal(name, 'SIGCONT');
     expect((await tree.instances(service)).instances.length).toBe(1);
-  }, 20_000);
+  });
 });
 
 describe('a member that is killed', () => {
@@ -289,5 +289,5 @@ describe('a member that is killed', () => {
     expect(registration.state).toBe('REGISTERED');
     cluster.start(victim);
     await cluster.untilReady(victim);
-  }, 30_000);
+  });
 });

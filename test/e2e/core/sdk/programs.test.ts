@@ -12,7 +12,7 @@ const onEnd = (close: () => Promise<void>) => void ends.push(close);
 
 beforeAll(async () => {
   cluster = await TestCluster.start({ members: 1, onEnd });
-}, 30_000);
+});
 
 afterAll(async () => {
   for (const end of ends) await end();
@@ -95,7 +95,7 @@ test('a server that is killed leaves the roll within its grace', async () => {
   }
   expect(performance.now() - killedAtMs).toBeGreaterThan(1_500);
   expect(performance.now() - killedAtMs).toBeLessThan(4_000);
-}, 15_000);
+});
 
 test('a registration whose session was lost is made again by itself', async () => {
   const [{ name }] = cluster.members as [TestMember];
@@ -116,4 +116,4 @@ test('a registration whose session was lost is made again by itself', async () =
   expect(registration.instance.incarnation).toBeGreaterThan(before.incarnation);
   const { instances } = await roll.instances('again');
   expect(instances.map(({ id }) => id)).toEqual([registration.id]);
-}, 15_000);
+});

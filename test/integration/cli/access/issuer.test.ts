@@ -24,4 +24,4 @@ test('keys that members cannot read are told of, with the reason', async () => {
   );
   await issuer.stop();
   expect(await ask('gone', issuer)).toBe('ECONNREFUSED');
-}, 30_000);
+});

@@ -148,7 +148,7 @@ test('while a registry is out of reach its instances stay, and so they do for a 
   await there.restart('r1');
   await there.connect().register('web', { port: 8002, address: '10.0.0.2' }, { id: 'two' });
   await shows(target, 'old-one,old-two');
-}, 60_000);
+});
 
 /** The registry of these tests, which behaves as it is told: `follow` knows how many attempts were made before. */
 function told(follow: (before: number, signal: AbortSignal) => AsyncGenerator<ReadList>): Source {

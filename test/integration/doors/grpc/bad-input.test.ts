@@ -192,5 +192,5 @@ describe('bad input without end', () => {
     const before = process.memoryUsage().rss;
     for (let i = 0; i < 30; i++) await round();
     expect(process.memoryUsage().rss - before).toBeLessThan(96 * 1024 * 1024);
-  }, 30_000);
+  });
 });

@@ -37,7 +37,7 @@ it('a client that hangs, and never closes its connection, holds up nobody who le
   const startedAt = performance.now();
   await harness.stop();
   expect(performance.now() - startedAt).toBeLessThan(5_000);
-}, 15_000);
+});
 
 it('health follows the quorum, for the member and for each service', async () => {
   const harness = await Harness.start({ time: systemTime });

@@ -206,5 +206,5 @@ describe('a service of 20 000 instances', () => {
     talk.cancel();
     roll.cancel();
     await eventually(() => harness.member.service.status().watches === 0);
-  }, 60_000);
+  });
 });
