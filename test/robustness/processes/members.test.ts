@@ -67,6 +67,7 @@ test('A5 a member crashes every one to two seconds: the others go on, and terms 
       rig.begin(looping!);
       await sleep(1_000 + 1_000 * rig.random());
     }
+    await rig.untilReady();
     await run.untilOperations(100);
     expect((await rig.term()) - before).toBeLessThanOrEqual(1);
   });
