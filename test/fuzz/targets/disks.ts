@@ -6,7 +6,7 @@
 import { ByteWriter } from '../../../src/codec/cursor.js';
 import { decodeOperations, writeOperation } from '../../../src/storage/log/operation.js';
 import { scanSegment } from '../../../src/storage/log/scan.js';
-import { segmentName } from '../../../src/storage/log/segment.js';
+import { SECTOR_BYTES, segmentName } from '../../../src/storage/log/segment.js';
 import { MemoryDisk } from '../../../src/storage/memory-disk.js';
 import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
 import { openMemoryStorage } from '../../../src/storage/open.js';
@@ -76,17 +76,31 @@ async function directory() {
 
 const FRESH = await directory();
 
+/**
+ * Whether `bytes` are the segment `original` without its last frames. That is the segment as it was
+ * earlier, so storage cannot detect the loss; the other members do (`lossOf` in integrity.ts).
+ */
+function endsBetweenFrames(bytes: Uint8Array, original: Uint8Array): boolean {
+  const used = bytes.findLastIndex((byte) => byte !== 0) + 1;
+  const end = Math.ceil(used / SECTOR_BYTES) * SECTOR_BYTES;
+  const isPrefix = original.subarray(0, end).every((byte, i) => byte === (bytes[i] ?? 0));
+  const magic = original.subarray(0, 4);
+  return end > 0 && isPrefix && magic.every((byte, i) => byte === original[end + i]);
+}
+
 const start: Target = {
   name: 'start',
   about: 'the files of a member that starts',
   seeds: FRESH.names.map((name, i) => Uint8Array.of(i, ...FRESH.disk.contents(name))),
   run: async (input) => {
     const { disk, openIt, stored, names } = await directory();
-    disk.overwrite(names[(input[0] ?? 0) % names.length]!, input.slice(1));
+    const name = names[(input[0] ?? 0) % names.length]!;
+    const isShorterLog = endsBetweenFrames(input.slice(1), disk.contents(name));
+    disk.overwrite(name, input.slice(1));
     const { kind, reason, bad, index } = await startMember(openIt, stored);
     if (bad !== undefined) throw new Error(`${kind}: ${bad}`);
     if (kind !== 'whole' && reason === '') throw new Error(`${kind}, and nobody knows why`);
-    if (kind === 'whole' && index < LAST_INDEX && !reason.includes('torn'))
+    if (kind === 'whole' && index < LAST_INDEX && !isShorterLog && !reason.includes('torn'))
       throw new Error(`nothing said, and it ends at ${index}`);
   },
 };
