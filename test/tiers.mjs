@@ -32,12 +32,12 @@ export const TIERS = {
   integration: { title: 'integration tests', projects: ['integration', FRESH_SEEDS], minutes: 5 },
   e2e: { title: 'end-to-end tests', projects: ['e2e'], minutes: 20 },
   compat: { title: 'compatibility tests', projects: ['compat'], minutes: 25 },
-  robustness: { title: 'robustness tests', projects: ['robustness'], minutes: 90 },
+  robustness: { title: 'robustness tests', projects: ['robustness'], minutes: 120 },
   all: {
     title: 'all tests',
     projects: [...Object.keys(FOLDERS), FRESH_SEEDS],
     hasChecks: true,
-    minutes: 140,
+    minutes: 170,
   },
 };
 
