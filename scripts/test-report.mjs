@@ -1,13 +1,15 @@
 /**
  * The output of a test run, as a vitest reporter. It prints one line for each suite that passes,
- * full details for each failure, one line for each reason to skip, and the totals. What a passing
- * test logs to the console is dropped.
+ * full details for each failure, one line for each reason to skip, and the totals. What tests and
+ * their child processes print is shown only with a failure.
  */
 import { normalize } from 'node:path';
+import { Writable } from 'node:stream';
 import { stripVTControlCharacters } from 'node:util';
 import { FOLDERS, FRESH_SEEDS, TIMED_OUT } from '../test/tiers.mjs';
 
 const MESSAGE_CHARS_MAX = 500;
+const OUTPUT_CHARS_MAX = 200_000;
 const TIMINGS_SHOWN = 30;
 
 export class TestReport {
@@ -28,12 +30,23 @@ export class TestReport {
   #failures = [];
   #flaky = [];
   #passed = 0;
+  #heldOutput = '';
+
+  /** Receives the output of vitest and its workers. The latest part is held back for a failure. */
+  output = new Writable({
+    write: (chunk, _encoding, done) => {
+      this.#heldOutput = `${this.#heldOutput}${chunk}`.slice(-OUTPUT_CHARS_MAX);
+      done();
+    },
+  });
 
   /**
    * `print` writes one line. Each of `paths` must match a test file. With `timings`, the slowest
    * files are listed at the end.
    */
   constructor(print, { paths, timings = false }) {
+    // Each worker is piped into `output`, and one that crashes would end it for all others.
+    this.output.end = () => this.output;
     this.#paths = paths;
     this.#print = print;
     this.#showsTimings = timings;
@@ -110,6 +123,7 @@ export class TestReport {
     const skipped = [...this.#skips.values()].reduce((sum, count) => sum + count, 0);
     if (this.#passed + skipped + this.#failures.length === 0)
       this.addFailure('test run', 'no test has run; check the name pattern');
+    if (this.#failures.length > 0) this.#printHeldOutput();
     const slowest = this.#showsTimings ? this.#timings.sort(([a], [b]) => b - a) : [];
     for (const [ms, file] of slowest.slice(0, TIMINGS_SHOWN))
       this.#print(`${(ms / 1000).toFixed(1).padStart(7)} s  ${file}`);
@@ -154,7 +168,14 @@ export class TestReport {
     this.#print(`\nFAIL ${title}`);
     if (this.#logs.has(task.id)) this.#print(this.#logs.get(task.id));
     for (const error of errors) this.#vitest.logger.printError(error, { project: module.project });
+    this.#printHeldOutput();
     this.addFailure(title, errors[0]?.message ?? 'failed without an error');
+  }
+
+  #printHeldOutput() {
+    const text = this.#heldOutput.trimEnd();
+    this.#heldOutput = '';
+    if (text !== '') this.#print(process.stdout.isTTY ? text : stripVTControlCharacters(text));
   }
 
   #printSuite(name, { passed, failed }) {

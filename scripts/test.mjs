@@ -79,7 +79,7 @@ async function runChecks(report) {
 async function runTests(report, { tier, paths, name, update, shard }) {
   // Imported late: in a fresh clone the package is installed by the first import of this file.
   const { startVitest } = await import('vitest/node');
-  const vitest = await startVitest('test', paths, {
+  const options = {
     root,
     watch: false,
     project: tier.projects,
@@ -87,7 +87,9 @@ async function runTests(report, { tier, paths, name, update, shard }) {
     testNamePattern: name,
     update,
     shard,
-  });
+  };
+  const streams = { stdout: report.output, stderr: report.output };
+  const vitest = await startVitest('test', paths, options, undefined, streams);
   await vitest.close();
 }
 

@@ -1,7 +1,7 @@
 /**
  * Runs before each test file of the folders that may not start processes (test/tiers.mjs). It seeds
  * the property tests, and fails a test that opens a socket or starts a process against the rules of
- * its folder. It also holds back what a test writes to stderr, unless the test fails.
+ * its folder.
  */
 import childProcess from 'node:child_process';
 import dgram from 'node:dgram';
@@ -39,22 +39,6 @@ function reportViolations(): void {
   if (first !== undefined) throw new Error(first);
 }
 
-/** Returns a function that takes what has been written since its last call. */
-function captureStderr(): () => string {
-  const { write } = process.stderr;
-  const chunks: string[] = [];
-  process.stderr.write = (chunk: string | Uint8Array, ...rest: unknown[]) => {
-    chunks.push(Buffer.from(chunk).toString());
-    const callback = rest.at(-1);
-    if (typeof callback === 'function') callback();
-    return true;
-  };
-  restorers.push(() => {
-    process.stderr.write = write;
-  });
-  return () => chunks.splice(0).join('');
-}
-
 fc.configureGlobal({ seed: inject('seed') });
 
 const NO_PROCESSES = `tests in test/${folder} may not start processes: move the test to test/e2e`;
@@ -69,13 +53,7 @@ if (!FOLDERS[folder].sockets) {
 }
 syncBuiltinESMExports();
 
-const takeStderr = captureStderr();
-
-afterEach(({ task }) => {
-  const stderr = takeStderr();
-  if (task.result?.state === 'fail' && stderr !== '') console.error(stderr);
-  reportViolations();
-});
+afterEach(reportViolations);
 afterAll(() => {
   for (const restore of restorers) restore();
   syncBuiltinESMExports();
