@@ -6,12 +6,18 @@
 
 import { createHash } from 'node:crypto';
 import { validateBody } from '../codec/command.js';
-import { decodeInstance, encodeInstance, instanceAt, instancePath } from '../codec/instance.js';
+import {
+  decodeInstance,
+  decodeSpec,
+  encodeInstance,
+  instanceAt,
+  instancePath,
+} from '../codec/instance.js';
 import type * as wire from '../gen/index.js';
 import { MEMBER_ITSELF } from '../types/access.js';
 import { type ErrorCode, invalid, isRollcallError, RollcallError } from '../types/errors.js';
 import { asRevision, type Revision, type SessionId } from '../types/ids.js';
-import type { Instance, InstanceSpec } from '../types/instance.js';
+import { type Instance, type InstanceSpec, isHealthy } from '../types/instance.js';
 import { SESSION_TIMEOUT_MS_DEFAULT } from '../types/limits.js';
 import type { TreeNode } from '../types/node.js';
 import type { SessionAttached } from '../types/outcome.js';
@@ -113,6 +119,24 @@ export class KeptRegistrations {
         if (spec === undefined || isSaidBy(spec, held!)) await talk.touch();
         else await talk.change(registerBody(spec, KEEPING), lastSeq + 1);
         return held?.instance;
+      }),
+    );
+  }
+
+  /**
+   * Renews the registration, and reports that a probe of the instance got no response. A healthy
+   * instance becomes a suspect. `timeoutMs` is the longest time from a failure to this report.
+   */
+  reportTimeout(named: Named, caller: KeptCaller, timeoutMs: number): Promise<void> {
+    const { service, id } = named;
+    return untilUncrossed(() =>
+      converse(this.#context, caller, async (talk) => {
+        const { session, lastSeq } = await this.#sessionOf(named, caller, talk);
+        const held = ownOf(session, (await readPlace(talk, named)).node);
+        if (held === undefined) throw keepsNone(named);
+        // The instance's own state, without an operator's drain.
+        if (!isHealthy(decodeSpec(service, id, held.data)!)) await talk.touch();
+        else await talk.change({ kind: 'reportTimeout', service, id, timeoutMs }, lastSeq + 1);
       }),
     );
   }

@@ -2,6 +2,7 @@
  * What a service may set by name: how its callers balance, with defaults and ranges, how many instances it is to have, and
  * the split between two versions. For callers and members alike: a member refuses what nobody would heed, for it would look as if it was in force. Pure.
  */
+import { SUSPECT_TIMEOUT_MS_DEFAULT, SUSPECT_TIMEOUT_MS_MAX } from '../types/limits.js';
 import { describeNear, nearNames } from '../types/near.js';
 import { SERVICE_POLICIES } from '../types/settings.js';
 
@@ -23,6 +24,9 @@ export const OFF = 'off';
 const OWN = 'x-';
 /** How many instances are to be UP. With fewer the service is short of them. */
 export const EXPECTED = 'expected';
+/** How long a suspect is remembered, in milliseconds. 0 turns suspects off. */
+export const SUSPECT_TIMEOUT = 'suspectTimeoutMs';
+const SUSPECT_TIMEOUT_SPAN: Span = [SUSPECT_TIMEOUT_MS_DEFAULT, 0, SUSPECT_TIMEOUT_MS_MAX];
 /** The new version, its share of the users, and who is in it first (`roll/split.ts`): all three, or none. */
 export const SPLIT = ['split.tag', 'split.weight', 'split.seed'] as const;
 
@@ -101,6 +105,7 @@ const FIELDS: ReadonlyMap<string, Problem> = new Map([
     .map((group): [string, Problem] => [group, isSwitch]),
   ['boundedLoad', (value) => (value === OFF ? undefined : numberIn(BOUNDED_LOAD)(value))],
   ['failover', failoverProblem],
+  [SUSPECT_TIMEOUT, numberIn(SUSPECT_TIMEOUT_SPAN)],
   ['subset', (value) => (value === '0' || isCount(value) ? undefined : WHOLE)],
   [EXPECTED, (value) => (isCount(value) ? undefined : `a whole number from 1 to ${COUNT_MAX}`)],
   [
@@ -146,6 +151,13 @@ export function fieldProblem(name: string, value: string): string | undefined {
 export function expectedOf(fields: Readonly<Record<string, string>>): number {
   const value = fields[EXPECTED];
   return value !== undefined && isCount(value) ? Number(value) : 0;
+}
+
+/** Returns the default if the field is unset or malformed. */
+export function suspectTimeoutOf(fields: Readonly<Record<string, string>>): number {
+  return (
+    numberWithin(fields[SUSPECT_TIMEOUT] ?? '', SUSPECT_TIMEOUT_SPAN) ?? SUSPECT_TIMEOUT_SPAN[0]
+  );
 }
 
 function isCount(value: string): boolean {

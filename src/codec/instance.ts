@@ -20,7 +20,7 @@ export const SERVICES_ROOT = '/services';
 const UTF8_ENCODER = new TextEncoder();
 
 /** What a node says of an instance. A claim says it anew, and so takes the suspicion away. */
-type Said = InstanceSpec & Pick<Instance, 'suspect'>;
+type Said = InstanceSpec & Pick<Instance, 'suspect' | 'restored'>;
 
 /** Full where the name is (`types/namespace.ts`). */
 export function servicePath(service: string): string {
@@ -79,11 +79,28 @@ export function encodeInstance(spec: InstanceSpec): Uint8Array {
   return UTF8_ENCODER.encode(JSON.stringify(json));
 }
 
-/** The same instance, as a suspect; undefined: the data hold none, or one so large that this cannot be added. */
-export function suspectData(data: Uint8Array): Uint8Array | undefined {
+/** How the JSON of an instance changes. The default marks it as restored from a backup. */
+export type SuspectMark =
+  /** It is a listed suspect, because this timed out. */
+  | { readonly source: 'session' | 'probe' }
+  /** Its probe timed out, and it is not served. The data differs from that of a failed probe. */
+  | { readonly state: 'DOWN' };
+
+/** Returns undefined if the data holds no instance, or would grow beyond the size of a node. */
+export function suspectData(data: Uint8Array, mark?: SuspectMark): Uint8Array | undefined {
   if (decodePlace(data) === undefined) return undefined;
-  const said = UTF8_ENCODER.encode(JSON.stringify({ ...parseObject(data), suspect: true }));
-  return said.length > NODE_DATA_BYTES_MAX ? undefined : said;
+  const json = parseObject(data)!;
+  // Curator reads only `enabled`, so the state that followed from it is written out.
+  const disabled = { state: stateOf(json.state, json.enabled), enabled: false };
+  const added =
+    mark === undefined
+      ? { suspect: true }
+      : {
+          ...disabled,
+          ...('source' in mark ? { suspect: mark.source } : { ...mark, timedOut: true }),
+        };
+  const marked = UTF8_ENCODER.encode(JSON.stringify({ ...json, ...added }));
+  return marked.length > NODE_DATA_BYTES_MAX ? undefined : marked;
 }
 
 /** The instance that a node holds, with the operator's override applied. Its path names service and id. */
@@ -101,7 +118,7 @@ export function instanceAt(
 ): Instance {
   // By name: copied as a whole, an object with so many fields takes thirty times as long, and each reader of the roll pays for each instance.
   const { service, id, address, port, ports, protocol, basePath } = spec;
-  const { weight, zone, tags, registeredAt, suspect } = spec;
+  const { weight, zone, tags, registeredAt, suspect, restored } = spec;
   const instance: Instance = {
     service,
     id,
@@ -124,7 +141,8 @@ export function instanceAt(
     overridden: override !== undefined,
   };
   if (suspect === undefined && override === undefined) return instance;
-  return { ...instance, ...(suspect && { suspect }), ...(override && { override }) };
+  const marks = { ...(suspect && { suspect }), ...(restored && { restored }) };
+  return { ...instance, ...marks, ...(override && { override }) };
 }
 
 /** Others write nodes of the catalog too, as Curator does: whoever nobody can call is not to be picked. */
@@ -180,7 +198,8 @@ export function decodeSpec(service: string, id: string, data: Uint8Array): Said 
     tags: tagsOf(json.tags),
     state: stateOf(json.state, json.enabled),
     registeredAt: countOr(json.registrationTimeUTC, 0),
-    ...(json.suspect === true && { suspect: true }),
+    ...(json.suspect === true && { suspect: true, restored: true }),
+    ...((json.suspect === 'session' || json.suspect === 'probe') && { suspect: true }),
   };
 }
 

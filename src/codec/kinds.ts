@@ -71,7 +71,7 @@ const FIELDS: Table = {
     lastRevision: COUNT,
     term: COUNT,
     cause: field.oneOf('expiry', 'grace'),
-    keepsInstances: FLAG,
+    suspects: field.oneOf('none', 'listed', 'unlisted'),
   },
   skip: {},
   register: {
@@ -122,8 +122,9 @@ const FIELDS: Table = {
   },
   reviewSession: { session: COUNT },
   forget: { path: PATH, value: COUNT, who: TEXT, why: TEXT },
-  recallInstance: { path: FULL_PATH, data: field.data(), acl: ACL, identities: field.IDENTITIES },
+  updateSuspect: { path: FULL_PATH, revision: COUNT, action: field.oneOf('list', 'unlist', 'end') },
   dropSuspects: { service: SERVICE, who: TEXT, why: TEXT },
+  reportTimeout: { service: SERVICE, id: NAME, timeoutMs: field.TIMEOUT },
 };
 
 export const COMMAND_KINDS: readonly CommandKind[] = [

@@ -14,6 +14,7 @@ export const LEAVE_REASONS: Readonly<Record<Cause, LeaveReason>> = {
   restore: 'restored',
   denied: 'revoked',
   loss: 'expired',
+  reclaim: 'deregistered',
 };
 
 /** What somebody has decided about an instance, in words. It does not come back by itself after any of these. */

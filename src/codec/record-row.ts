@@ -1,13 +1,13 @@
 /**
- * Rows of what the cluster remembers beside the tree: overrides, quotas, departures, audit. Their keys
+ * Rows of what the cluster remembers beside the tree: overrides, quotas, departures, audit, suspects. Their keys
  * follow the table's byte; numbers in keys are big endian, so that rows come in the order of their making.
  */
 import { type NamedRule, RULE_KINDS } from '../types/access.js';
-import { asMemberId } from '../types/ids.js';
+import { asMemberId, type Revision } from '../types/ids.js';
 import type { LeaveReason } from '../types/instance.js';
 import { TEXT_BYTES_MAX } from '../types/limits.js';
 import { fullNameProblem, fullPathProblem } from '../types/namespace.js';
-import type { Override, OverrideOf, QuotaLimits } from '../types/node.js';
+import type { AclEntry, Override, OverrideOf, QuotaLimits } from '../types/node.js';
 import { nameProblem } from '../types/path.js';
 import {
   AUDIT_ACTIONS,
@@ -17,7 +17,8 @@ import {
 } from '../types/record.js';
 import { readMemberId, writeMemberId } from './command.js';
 import type { ByteReader, ByteWriter } from './cursor.js';
-import { COUNT, type Field, LIMITS, oneOf, TEXT, text } from './fields.js';
+import { ACL, COUNT, data, type Field, IDENTITIES, LIMITS, oneOf, TEXT, text } from './fields.js';
+import { isInstancePath } from './instance.js';
 import { layout } from './layout.js';
 import { RULE } from './rule.js';
 
@@ -51,7 +52,27 @@ export interface RuleRow extends NamedRule {
   readonly table: 'rule';
 }
 
-export type RecordRow = OverrideRow | QuotaRow | DepartureRow | AuditRow | RuleRow;
+/** An instance that timed out (`tree/suspects.ts`). */
+export interface SuspectRow {
+  readonly table: 'suspect';
+  readonly path: string;
+  /** What timed out. */
+  readonly source: 'session' | 'probe';
+  /** The revision and the leader's timestamp of the timeout. */
+  readonly revision: Revision;
+  readonly time: number;
+  /** The length of that timeout. */
+  readonly timeoutMs: number;
+  /** The revision at which the instance was last registered. */
+  readonly claimRevision: Revision;
+  /** The node's data and access list before the timeout. */
+  readonly data: Uint8Array;
+  readonly acl: readonly AclEntry[];
+  /** The identities of the session that owned it. */
+  readonly identities: readonly string[];
+}
+
+export type RecordRow = OverrideRow | QuotaRow | DepartureRow | AuditRow | RuleRow | SuspectRow;
 
 /** The position of a reason is its number: append only. */
 const REASONS: readonly DepartureReason[] = [
@@ -86,6 +107,11 @@ interface Part<Row> {
   readonly read: (reader: ByteReader) => Partial<Row>;
 }
 
+const PATH_KEY: Part<{ readonly path: string }> = {
+  write: (writer, { path }) => writer.rawText(path),
+  read: (reader) => ({ path: reader.rawText(reader.remaining) }),
+};
+
 const ROWS: {
   readonly [Table in RecordRow['table']]: readonly [
     key: Part<Extract<RecordRow, { readonly table: Table }>>,
@@ -96,13 +122,7 @@ const ROWS: {
     layout<Pick<OverrideRow, 'service' | 'id'>>({ service: ANY_TEXT, id: ANY_TEXT }),
     layout<Pick<OverrideRow, 'override'>>({ override: OVERRIDE }),
   ],
-  quota: [
-    {
-      write: (writer, { path }) => writer.rawText(path),
-      read: (reader) => ({ path: reader.rawText(reader.remaining) }),
-    },
-    layout<Pick<QuotaRow, 'limits'>>({ limits: LIMITS }),
-  ],
+  quota: [PATH_KEY, layout<Pick<QuotaRow, 'limits'>>({ limits: LIMITS })],
   departure: [
     layout<Pick<DepartureRow, 'revision' | 'ordinal'>>({ revision: IN_ORDER, ordinal: IN_ORDER }),
     layout<Omit<Departure, 'revision'>>({
@@ -152,6 +172,19 @@ const ROWS: {
     },
     layout<Pick<RuleRow, 'rule'>>({ rule: RULE }),
   ],
+  suspect: [
+    PATH_KEY,
+    layout<Omit<SuspectRow, 'table' | 'path'>>({
+      source: oneOf('session', 'probe'),
+      revision: COUNT,
+      time: COUNT,
+      timeoutMs: COUNT,
+      claimRevision: COUNT,
+      data: data(),
+      acl: ACL,
+      identities: IDENTITIES,
+    }),
+  ],
 };
 
 export function writeRecordKey(row: RecordRow, writer: ByteWriter): void {
@@ -180,6 +213,10 @@ function rowProblem(row: RecordRow, key: Uint8Array): string | undefined {
       return fullNameProblem(row.service) ?? nameProblem(row.id);
     case 'quota':
       return fullPathProblem(row.path);
+    case 'suspect':
+      return (
+        fullPathProblem(row.path) ?? (isInstancePath(row.path) ? undefined : 'not an instance')
+      );
     case 'rule':
       return RULE_KINDS[key[0]!] === row.rule.kind ? undefined : 'rule of another kind';
     default:

@@ -104,7 +104,14 @@ export interface VersionRow {
 export type StateRow = NodeRow | SessionRow | OriginRow | VersionRow | PastRow | RecordRow;
 
 /** The same. Quotas stand before nodes, which are counted as they come. */
-const RECORD_TABLES = { override: 4, quota: 1, departure: 6, audit: 7, rule: 9 } as const;
+const RECORD_TABLES = {
+  override: 4,
+  quota: 1,
+  departure: 6,
+  audit: 7,
+  rule: 9,
+  suspect: 11,
+} as const;
 const RECORDS = Object.keys(RECORD_TABLES) as RecordRow['table'][];
 
 export function writeRowKey(row: StateRow, writer: ByteWriter): void {

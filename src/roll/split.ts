@@ -97,7 +97,7 @@ export function unweighted<T extends Member>(
   return out === undefined ? instances : instances.filter((each) => sideOf(each, split!) !== out);
 }
 
-type Side = 'old' | 'new';
+export type Side = 'old' | 'new';
 
 export function sideOf(instance: Pick<Instance, 'tags'>, split: Split): Side {
   return isOfNew(instance, split) ? 'new' : 'old';

@@ -38,6 +38,7 @@ const CAUSES: readonly Cause[] = [
   'restore',
   'denied',
   'loss',
+  'reclaim',
 ];
 
 export function splitReportFrom(row: wire.SplitCalls): SplitReport {

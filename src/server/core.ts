@@ -20,7 +20,6 @@ import type { Lack } from './clients/gate.js';
 import { Rounds } from './clients/reads.js';
 import { createQuarantine, DigestMarks, Integrity, type Oddity } from './integrity/integrity.js';
 import { type LeaderLog, Leadership, Leading, ProposalSizes, Stamps } from './leader/leading.js';
-import { Losses } from './leader/losses.js';
 import {
   type ChangesPorts,
   MemberChanges,
@@ -451,8 +450,7 @@ function joinParts(options: CoreOptions, whole: Whole) {
     stampMs,
     propose: (batch) => integrity.split === undefined && append(batch),
   };
-  const losses = new Losses(state);
-  const leading = new Leading({ proposer, state, clock, log, rounds, outgoing, losses }, tuning);
+  const leading = new Leading({ proposer, state, clock, log, rounds, outgoing }, tuning);
   const marks = new DigestMarks({ proposer, state, propose: append });
   const forwarding = new Forwarding({ raft, changes, outgoing }, tuning);
 
@@ -485,7 +483,7 @@ function joinParts(options: CoreOptions, whole: Whole) {
     marks.applied(revision, clock.nowMs());
     integrity.marked(revision);
   };
-  const told = { watches, counts, recent, losses };
+  const told = { watches, counts, recent, leading };
   const applied = { ...told, state, changes, reads, sessions, gate, leadersApplied };
   const applier = new Applier(applied, options.appliedAt, tuning.knownVersion);
   const { status } = whole;

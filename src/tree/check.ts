@@ -35,6 +35,7 @@ export function checkState(state: TreeState): void {
   checkSlabs(state);
   checkAccess(state);
   checkRecords(state);
+  checkSuspects(state);
   checkDigest(state);
 }
 
@@ -149,6 +150,19 @@ function checkRecords(state: TreeState): void {
   assert(departures <= DEPARTURES_MAX, 'departures unbounded');
   assert(state.audit.size <= AUDIT_ENTRIES_MAX, 'audit unbounded');
   checkPast(state.past);
+}
+
+function checkSuspects(state: TreeState): void {
+  const { nodes, suspects, sessions } = state;
+  for (const { row } of suspects.records()) {
+    const node = nodes.get(row.path);
+    const isPlaceholder = node !== undefined && state.ownerOf(node)?.keeping === 'loss';
+    if (row.source === 'probe') assert(node !== undefined && !isPlaceholder, 'probed node is gone');
+    else assert(node === undefined || isPlaceholder, 'suspect is registered again');
+  }
+  for (const { keeping, ephemerals } of sessions.keepers)
+    for (const { path } of keeping === 'loss' ? ephemerals : [])
+      assert(suspects.get(path) !== undefined, 'listed suspect without a row');
 }
 
 function checkPast(past: PastTable): void {

@@ -25,6 +25,7 @@ const CAUSE_CODES: Readonly<Record<Cause, number>> = {
   restore: 8,
   denied: 9,
   loss: 10,
+  reclaim: 11,
 };
 const TYPES = Object.keys(TYPE_CODES) as EventType[];
 const CAUSES = Object.keys(CAUSE_CODES) as Cause[];

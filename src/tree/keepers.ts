@@ -1,14 +1,13 @@
 /**
- * Instances whose servers nobody has heard of, and that stay on the roll all the same: after a restore, when their clients
- * were elsewhere, and when too many fell silent at once. Their session ends, with its locks and all else that it had; they pass
- * to a *keeper*, a session that nobody speaks for and that ends by itself. Until then they are SUSPECT, and their servers
- * claim their places again.
+ * Placeholder sessions (*keepers*). One owns the instances that stay in the catalog as suspects
+ * after their own session has ended: after a restore, and while a suspect that timed out is served
+ * (`suspects.ts`). No client can attach to it. A server that registers again takes its node over.
  */
 import { suspectData } from '../codec/instance.js';
 import type { EntryContext, Envelope } from '../types/command.js';
 import type { Cause } from '../types/event.js';
 import { asMemberId, NO_SESSION, type SessionId } from '../types/ids.js';
-import { KEPT_SESSION_MS, RESTORED_SESSION_MS } from '../types/limits.js';
+import { RESTORED_SESSION_MS, SUSPECT_TIMEOUT_MS_MAX } from '../types/limits.js';
 import { comparePaths } from '../types/path.js';
 import { isInstance, type NodeRecord } from './nodes.js';
 import { type Keeping, SessionRecord, secretOfKeeper } from './sessions.js';
@@ -17,11 +16,12 @@ import { Work } from './work.js';
 
 const LABELS: Readonly<Record<Keeping, string>> = {
   restore: 'was restored from a backup',
-  loss: 'fell silent with too many others',
+  loss: 'timed out',
 };
 const TIMEOUTS: Readonly<Record<Keeping, number>> = {
   restore: RESTORED_SESSION_MS,
-  loss: KEPT_SESSION_MS,
+  // Only an upper bound: the leader ends each suspect after its service's suspect timeout.
+  loss: SUSPECT_TIMEOUT_MS_MAX,
 };
 /** Nobody asked for it. */
 const ENVELOPE: Envelope = {
@@ -34,30 +34,41 @@ const ENVELOPE: Envelope = {
   identities: [],
 };
 
-export interface KeeperTerms {
+interface Keeper {
   readonly id: SessionId;
   readonly keeping: Keeping;
+}
+
+export interface KeeperTerms extends Keeper {
+  /** The data with which a node stays; undefined: it is deleted. */
+  readonly dataOf: (node: NodeRecord) => Uint8Array | undefined;
   /** Why all else goes that the session had. */
   readonly cause: Cause;
 }
 
 export function endAllSessions(state: TreeState, context: EntryContext): void {
   const work = new Work(state, ENVELOPE, context);
+  state.suspects.removeWhere(() => true);
+  const dataOf = (node: NodeRecord) => (isInstance(node) ? suspectData(node.data) : undefined);
   // Under the same ids: all come in one revision, which can name one session only.
   for (const session of [...state.sessions.values()])
-    endButInstances(session, { id: session.id, keeping: 'restore', cause: 'restore' }, work);
+    endButInstances(
+      session,
+      { id: session.id, keeping: 'restore', cause: 'restore', dataOf },
+      work,
+    );
 }
 
 /** Answers whether there is a keeper: not of a session that had no instances. */
 export function endButInstances(
   session: SessionRecord,
-  { id, keeping, cause }: KeeperTerms,
+  { id, keeping, cause, dataOf }: KeeperTerms,
   work: Work,
 ): boolean {
   const { state } = work;
   const kept: { readonly node: NodeRecord; readonly data: Uint8Array }[] = [];
   for (const node of [...session.ephemerals].sort((a, b) => comparePaths(a.path, b.path))) {
-    const data = isInstance(node) ? suspectData(node.data) : undefined;
+    const data = dataOf(node);
     if (data === undefined) work.delete(node, cause);
     else kept.push({ node, data });
   }
@@ -73,7 +84,7 @@ type Owner = Pick<SessionRecord, 'member' | 'namespace' | 'holder' | 'identities
 /** Detached, so that anybody may claim the places that it keeps, by the rights of who had them. */
 export function addKeeper(
   { member, namespace, holder, identities }: Owner,
-  { id, keeping }: Omit<KeeperTerms, 'cause'>,
+  { id, keeping }: Keeper,
   work: Work,
 ): void {
   const keeper = new SessionRecord({

@@ -30,12 +30,12 @@ export function lostBy(session: SessionRecord, rights: Rights): Lost {
     return { isSession: true, nodes: [...ephemerals] };
   const nodes: NodeRecord[] = [];
   for (const node of ephemerals)
-    if (isInstance(node) && !mayKeep(node, identities, rights)) nodes.push(node);
+    if (isInstance(node) && !mayKeep(node.path, identities, rights)) nodes.push(node);
   return nodes.length === 0 ? NOTHING : { isSession: false, nodes };
 }
 
 /** Whoever may write there could have made it, too. */
-function mayKeep({ path }: NodeRecord, identities: readonly string[], rights: Rights): boolean {
+export function mayKeep(path: string, identities: readonly string[], rights: Rights): boolean {
   return rights.may(identities, 'register', path) || rights.may(identities, 'write', path);
 }
 

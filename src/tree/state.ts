@@ -32,6 +32,7 @@ import { QuotaTable } from './quotas.js';
 import { Rights } from './rights.js';
 import { authorBytesOf, dataLengthOf, NO_DATA, RowStore, type StoredRow } from './row-store.js';
 import { type SessionRecord, SessionTable } from './sessions.js';
+import { SuspectTable } from './suspects.js';
 import { KeptRow, type TrackedRow, Tracker } from './tracked.js';
 
 export const EMPTY_ROOT: NodeStat = {
@@ -81,6 +82,7 @@ export class TreeState {
   readonly audit = new AuditLog(this.tracker);
   readonly past = new PastTable(this.tracker);
   readonly rights = new Rights(this.tracker);
+  readonly suspects = new SuspectTable(this.tracker);
   /** All but nodes and sessions, by the names of their rows. */
   readonly tables = {
     version: this.version,
@@ -91,6 +93,7 @@ export class TreeState {
     audit: this.audit,
     past: this.past,
     rule: this.rights,
+    suspect: this.suspects,
   };
   /** Containers and ttl nodes: those that may go by themselves. */
   readonly fading = new Set<NodeRecord>();

@@ -26,6 +26,7 @@ import { ROOT } from '../types/path.js';
 import { checkState } from './check.js';
 import { applyBody, permissionProblem } from './commands/apply.js';
 import { claimRefusal } from './commands/catalog.js';
+import { endObsoleteSuspects } from './commands/suspects.js';
 import type { Leaving } from './departures.js';
 import type { HistoryOptions } from './history.js';
 import { endAllSessions } from './keepers.js';
@@ -187,6 +188,7 @@ export class Tree extends TreeView {
     const placed = placedBody(body, work.root);
     const decided = permissionProblem(placed, work) ?? applyBody(placed, work);
     const outcome = shownOutcome(decided, work.root);
+    if (body.kind !== 'updateSuspect') endObsoleteSuspects(work);
     work.rememberLeaving();
     work.rememberEnded();
     storeOutcome(work, bodyHash, outcome);

@@ -3,12 +3,12 @@
  * anything. Every list comes in bounded pages.
  */
 
-import { isServicesRoot, SERVICES_ROOT, servicePath } from '../codec/instance.js';
+import { SERVICES_ROOT, servicePath } from '../codec/instance.js';
 import { decodeSettings } from '../codec/settings.js';
 import type { TreeEvent } from '../types/event.js';
 import { type MemberId, NO_INDEX, type Revision, type SessionId } from '../types/ids.js';
 import { WHOLE_ANSWER_BYTES_MAX } from '../types/limits.js';
-import { fullPath, namespaceOf } from '../types/namespace.js';
+import { namespaceOf } from '../types/namespace.js';
 import {
   type AclEntry,
   type NameList,
@@ -29,7 +29,6 @@ import type { AuditRequest } from './audit.js';
 import { isReapable } from './commands/nodes.js';
 import type { RecordedDeparture } from './departures.js';
 import type { HistoryPage } from './history.js';
-import { isInstance, isVacant, type NodeRecord } from './nodes.js';
 import type { OverridesRequest } from './overrides.js';
 import { type ChangesRequest, valueIn } from './past.js';
 import {
@@ -52,6 +51,7 @@ import {
   reviewsOf,
   type ServiceLoss,
 } from './rights-lost.js';
+import { ServiceMembers } from './service-members.js';
 import type { Keeping, SessionRecord } from './sessions.js';
 import type { Registrant, TreeState } from './state.js';
 
@@ -124,9 +124,11 @@ const LENGTH_BYTES = 4;
 
 export class TreeView {
   protected readonly state: TreeState;
+  readonly members: ServiceMembers;
 
   constructor(state: TreeState) {
     this.state = state;
+    this.members = new ServiceMembers(state);
   }
 
   /** The last entry applied or passed over. */
@@ -236,50 +238,6 @@ export class TreeView {
       const paths = [...ephemerals].map(({ path }) => path);
       yield { session: id, epoch, lastRevision, keeping: keeping!, since: openedTime, paths };
     }
-  }
-
-  /** Paths of what would stay of a session if it ended with too many others. */
-  instancesOf(id: SessionId): readonly string[] {
-    const nodes = [...(this.state.sessions.get(id)?.ephemerals ?? [])];
-    return nodes.filter((node) => isInstance(node) && !isVacant(node)).map(({ path }) => path);
-  }
-
-  /**
-   * Of a service, by its path, or of all in all namespaces. Suspects are among them, and so is whatever else stands below a
-   * service, for its data are not read.
-   */
-  countInstances(service?: string): number {
-    let count = 0;
-    for (const { childCount } of this.#servicesAt(service)) count += childCount;
-    return count;
-  }
-
-  /** Of them, those that were made after a revision, are no suspects, and stay when these sessions end. */
-  countNewcomers(
-    { after, ending }: { readonly after: Revision; readonly ending: ReadonlySet<SessionId> },
-    service?: string,
-  ): number {
-    let count = 0;
-    for (const { children } of this.#servicesAt(service)) {
-      const instances: NodeRecord[] = [];
-      children?.appendTo(instances);
-      for (const node of instances) {
-        if (node.createRevision <= after) continue;
-        const owner = this.state.ownerOf(node);
-        if (owner === undefined || (owner.keeping === undefined && !ending.has(owner.id))) count++;
-      }
-    }
-    return count;
-  }
-
-  #servicesAt(path: string | undefined): readonly NodeRecord[] {
-    const { nodes } = this.state;
-    const node = path === undefined ? undefined : nodes.get(path);
-    if (path !== undefined) return isServicesRoot(node?.parent?.path) ? [node!] : [];
-    const services: NodeRecord[] = [];
-    for (const root of [nodes.root, ...nodes.roots])
-      nodes.get(fullPath(root.path, SERVICES_ROOT))?.children?.appendTo(services);
-    return services;
   }
 
   previewRule(root: string, change: RuleChange): ServiceLoss[] {

@@ -292,6 +292,8 @@ export class Work {
       this.#leave(node, 'takeover', hand);
     }
     const wasVacant = isVacant(node);
+    const isReclaimed = this.state.ownerOf(node)?.keeping === 'loss';
+    if (isReclaimed) this.#noteChildChange(node.parent!);
     this.#beforeChange(node);
     this.state.disown(node);
     const { stat } = node;
@@ -301,7 +303,7 @@ export class Work {
     this.#writeData(node, stat, claim.data);
     this.state.own(node);
     if (claim.owner !== NO_SESSION) this.#noteOwner();
-    this.emit('changed', node, 'takeover', wasVacant);
+    this.emit('changed', node, isReclaimed ? 'reclaim' : 'takeover', wasVacant);
     return stat;
   }
 
@@ -311,6 +313,7 @@ export class Work {
     { owner, data }: { readonly owner: SessionId; readonly data: Uint8Array },
     cause: Cause,
   ): void {
+    if (cause === 'loss') this.#noteChildChange(node.parent!);
     this.#beforeChange(node);
     this.state.disown(node);
     const { stat } = node;
@@ -345,6 +348,14 @@ export class Work {
     // Nearly always the only one, and kept for long: a list that grows takes room for sixteen more.
     if (this.#events === undefined) this.#events = [event];
     else this.#events.push(event);
+  }
+
+  /** For ZooKeeper's clients, which do not see suspects, a child has come or gone. */
+  #noteChildChange(parent: NodeRecord): void {
+    this.#beforeChange(parent);
+    const { stat } = parent;
+    stat.childrenRevision = this.revision;
+    this.state.rewrite(parent, stat);
   }
 
   /** By whose rights the session has what it has. */

@@ -254,17 +254,22 @@ export interface RemoveNamespace extends Author {
   readonly recursive: boolean;
 }
 
-/**
- * By the leader only: an instance comes back as a suspect, which had left before so many had fallen silent that this is
- * doubted. A no-op where its path is taken, its id refused, or its quota used up.
- */
-export interface RecallInstance {
-  readonly kind: 'recallInstance';
+/** By the leader only: serves a suspect, stops serving it, or forgets it (`tree/suspects.ts`). */
+export interface UpdateSuspect {
+  readonly kind: 'updateSuspect';
   readonly path: string;
-  readonly data: Uint8Array;
-  readonly acl: readonly AclEntry[];
-  /** Of the session that had it. */
-  readonly identities: readonly string[];
+  /** The revision at which the instance timed out. A no-op for any other suspect at this path. */
+  readonly revision: Revision;
+  readonly action: 'list' | 'unlist' | 'end';
+}
+
+/** In the session of an instance: a member's probe of it got no response. A no-op unless it is healthy. */
+export interface ReportTimeout {
+  readonly kind: 'reportTimeout';
+  readonly service: string;
+  readonly id: string;
+  /** The longest time from a failure of the instance to this report. */
+  readonly timeoutMs: number;
 }
 
 /** An operator's word that the suspects of a service are gone. */
@@ -303,8 +308,9 @@ export type CommandBody =
   | RemoveRule
   | CreateNamespace
   | RemoveNamespace
-  | RecallInstance
-  | DropSuspects;
+  | UpdateSuspect
+  | DropSuspects
+  | ReportTimeout;
 
 export type CommandKind = CommandBody['kind'];
 
@@ -315,7 +321,7 @@ export type LeaderCommand =
   | DetachSession
   | ExpireSession
   | ReviewSession
-  | RecallInstance
+  | UpdateSuspect
   | MarkDigest
   | RaiseVersion
   | Upgrade;
@@ -400,8 +406,11 @@ export interface ExpireSession {
   readonly lastRevision: Revision;
   readonly term: Term;
   readonly cause: 'expiry' | 'grace';
-  /** Too many fell silent at once: its instances stay, as suspects. */
-  readonly keepsInstances: boolean;
+  /**
+   * What becomes of its instances. `none`: the client closed the connection, so they are gone.
+   * Otherwise the session timed out and they are suspects, which are served while `listed`.
+   */
+  readonly suspects: 'none' | 'listed' | 'unlisted';
 }
 
 /** An operator ends a session: its nodes go, and the act is in the audit. */

@@ -19,8 +19,10 @@ export type Cause =
   /** The rules of access no longer let its owner have it. */
   | 'denied'
   | 'restore'
-  /** Its server fell silent with too many others: it stays as a suspect, or goes because nobody has claimed it since. */
-  | 'loss';
+  /** An instance that timed out was listed as a suspect, or is no longer listed. */
+  | 'loss'
+  /** A registration took over the node of a suspect whose session had timed out. */
+  | 'reclaim';
 
 export interface TreeEvent {
   readonly type: EventType;

@@ -91,10 +91,17 @@ export interface Instance extends InstanceSpec {
   /** Set when it is. */
   readonly override?: Override;
   /**
-   * SUSPECT: it came back with a backup, or its server fell silent with too many others. Nobody has claimed the place
-   * since.
+   * It may be dead: it timed out, or came back with a backup, and has not registered since. A
+   * suspect that timed out is listed only while it is served as a last resort.
    */
   readonly suspect?: true;
+  /** It is a suspect that came back with a backup. Set only in views, not in unary responses. */
+  readonly restored?: true;
+}
+
+/** Whether an instance counts as UP. A suspect never does, even while it receives traffic. */
+export function isHealthy({ state, suspect }: Pick<Instance, 'state' | 'suspect'>): boolean {
+  return state === 'UP' && suspect !== true;
 }
 
 /** Why an instance left. */

@@ -118,18 +118,18 @@ export const TOUCH_AGE_MS_MAX = 4_000;
 export const MASS_DISCONNECT_SHARE = 0.3;
 /** …and at least this many lose their connection within one grace. */
 export const MASS_DISCONNECT_SESSIONS_MIN = 20;
-/** Instances that fall silent stay as suspects when they are more than this share of a service, or of all there are… */
-export const MASS_LOSS_SHARE = 0.3;
-/** …at least this many: two of three may well die together… */
-export const MASS_LOSS_INSTANCES_MIN = 3;
-/** …within this time: sessions that were cut off together end up to their timeout apart. */
-export const MASS_LOSS_WINDOW_MS = 60_000;
-/** So long they stay when nobody claims their places and no others come: a network is mended by then, or an operator is awake. */
-export const KEPT_SESSION_MS = 900_000;
-/** Instances that fell silent within the window and were believed, kept to come back… */
-export const LOSSES_REMEMBERED_MAX = 20_000;
-/** …and their data: some ten thousand of the usual size. */
-export const LOSSES_REMEMBERED_BYTES_MAX = 16 * 1024 * 1024;
+/** Suspects are served as a last resort when at least this many of one service timed out… */
+export const SUSPECT_BURST_MIN = 3;
+/** …within this window. Instances that are cut off together time out up to a heartbeat apart. */
+export const SUSPECT_BURST_WINDOW_MS = 60_000;
+/** How long a suspect is remembered, unless its service sets `suspectTimeoutMs`. */
+export const SUSPECT_TIMEOUT_MS_DEFAULT = 300_000;
+/** The longest that a service may set. */
+export const SUSPECT_TIMEOUT_MS_MAX = 3_600_000;
+/** Suspects in the cluster. Further timeouts are believed at once. */
+export const SUSPECTS_MAX = 100_000;
+/** Their data: 100,000 instances of the usual size. */
+export const SUSPECT_BYTES_MAX = 64 * 1024 * 1024;
 /** Sessions in one message of a report: well below PEER_FRAME_BYTES_MAX at 13 bytes each. */
 export const SESSION_REPORT_ATTACHMENTS_MAX = 100_000;
 /** Expiries proposed per session tick, and as many ends for want of a right: bounded work, heartbeats unaffected. */

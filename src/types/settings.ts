@@ -5,7 +5,10 @@
 export interface ServiceSettings {
   /** Name of the balancing policy that callers use unless their code says otherwise; empty: theirs. */
   readonly policy: string;
-  /** Per cent of the instances that must be UP; below it callers use all of them. 0: unset. */
+  /**
+   * The protection threshold: while fewer than this percentage of the healthy and suspect instances
+   * are healthy, suspects are served too. 0: unset.
+   */
   readonly minimumHealthy: number;
   /** Settings of balancing by name (`codec/balancing-fields.ts`), and whatever begins with `x-`. */
   readonly fields: Readonly<Record<string, string>>;

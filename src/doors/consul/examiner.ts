@@ -14,6 +14,7 @@ import type { RollWhole } from '../../roll/port.js';
 import { MEMBER_ITSELF } from '../../types/access.js';
 import type { Instance } from '../../types/instance.js';
 import {
+  CONSUL_CHECK_EVERY_MS_MAX,
   CONSUL_CHECK_EVERY_MS_MIN,
   CONSUL_CHECK_WITHIN_MS_MAX,
   CONSUL_CHECKS_AT_ONCE_MAX,
@@ -24,6 +25,12 @@ import { type Own, ownOf, type Probe } from './own.js';
 import { hostIn, type Reach, urlOf } from './reach.js';
 
 const LOOK_MS = 500;
+
+/** `timedOut`: nothing came back, not even a refusal, so the network may be at fault. */
+export type ProbeResult = 'failed' | 'timedOut' | 'passed';
+const WORST_FIRST: readonly ProbeResult[] = ['failed', 'timedOut', 'passed'];
+/** Error codes of a probe, or of its name lookup, that got no response. */
+const NO_RESPONSE = /^(ABORT_ERR|ETIMEDOUT|ETIMEOUT|EHOSTUNREACH|EHOSTDOWN|ENETUNREACH)$/;
 
 interface Patient {
   instance: Instance;
@@ -105,8 +112,8 @@ export class Examiner {
     patient.isExamined = true;
     this.#atOnce++;
     try {
-      const found = await Promise.all(patient.probes.map((probe) => isWell(probe, this.#reach)));
-      await this.#tell(patient, found.every(Boolean));
+      const found = await Promise.all(patient.probes.map((probe) => runProbe(probe, this.#reach)));
+      await this.#tell(patient, WORST_FIRST.find((result) => found.includes(result))!);
     } catch {
       // His session is over, is somebody else's, or nobody leads: the next look tells.
     } finally {
@@ -115,13 +122,16 @@ export class Examiner {
     }
   }
 
-  async #tell(patient: Patient, isUp: boolean): Promise<void> {
-    const { instance, own } = patient;
+  async #tell(patient: Patient, result: ProbeResult): Promise<void> {
+    const { instance, own, probes } = patient;
+    const isUp = result === 'passed';
     const nowMs = this.#backing.time.nowMs();
     patient.illSinceMs = isUp ? undefined : (patient.illSinceMs ?? nowMs);
     const illMs = nowMs - (patient.illSinceMs ?? nowMs);
     // Who is not renewed leaves.
     if (own.goneAfterMs !== undefined && illMs > own.goneAfterMs) return;
+    if (result === 'timedOut')
+      return this.#backing.kept.reportTimeout(instance, inPlaceOf(own), detectionMs(probes));
     await this.#backing.kept.renew(instance, inPlaceOf(own), (held) => {
       const isCalled = isUp && ownOf(held)?.maintenance === undefined;
       return { ...held, state: isCalled ? 'UP' : 'DOWN' };
@@ -139,6 +149,16 @@ function probesIn({ probes = [] }: Own): readonly Probe[] {
 
 function everyMs(probes: readonly Probe[]): number {
   return Math.max(CONSUL_CHECK_EVERY_MS_MIN, Math.min(...probes.map((probe) => probe.everyMs)));
+}
+
+/** The longest time from a failure of the instance until a probe has timed out. */
+function detectionMs(probes: readonly Probe[]): number {
+  const intervalMs = Math.min(everyMs(probes), CONSUL_CHECK_EVERY_MS_MAX);
+  return Math.ceil(intervalMs + Math.max(...probes.map(timeoutOf)) + 2 * LOOK_MS);
+}
+
+function timeoutOf({ withinMs }: Probe): number {
+  return Math.min(withinMs, CONSUL_CHECK_WITHIN_MS_MAX);
 }
 
 /** The session is found by who registered, and spoken to by the member's own right. */
@@ -162,20 +182,20 @@ const resolver = new Resolver({ timeout: 1_000, tries: 2 });
 const TOO_MANY_REQUESTS = 429;
 
 /** Never rejects. */
-export async function isWell(probe: Probe, reach: Reach): Promise<boolean> {
+export async function runProbe(probe: Probe, reach: Reach): Promise<ProbeResult> {
   try {
     const url = urlOf(probe)!;
     const host = hostIn(url);
     // The connection goes to the very address that was judged: another answer to the same name would lead elsewhere.
     const address = isIP(host) ? host : (await resolver.resolve4(host))[0]!;
-    if (!reach.has(address)) return false;
-    const signal = AbortSignal.timeout(Math.min(probe.withinMs, CONSUL_CHECK_WITHIN_MS_MAX));
-    return await (probe.http === undefined
+    if (!reach.has(address)) return 'failed';
+    const signal = AbortSignal.timeout(timeoutOf(probe));
+    const hasPassed = await (probe.http === undefined
       ? listens(address, Number(url.port), signal)
       : answers(url, { address, signal, isTrusting: probe.isTrusting === true }));
-  } catch {
-    // Refused, too slow, or no such name: whoever calls him would hear the same.
-    return false;
+    return hasPassed ? 'passed' : 'failed';
+  } catch (error) {
+    return NO_RESPONSE.test(String((error as NodeJS.ErrnoException).code)) ? 'timedOut' : 'failed';
   }
 }
 

@@ -131,7 +131,9 @@ export class Sessions {
   #reportClosed(session: SessionId, epoch: number): void {
     if (!this.#ports.reports.isConfirmed(this.#ports.clock.nowMs())) return;
     const view = this.#ports.state.tree.session(session);
-    if (view === undefined || view.graceMs === 0 || view.epoch !== epoch) return;
+    if (view === undefined || view.epoch !== epoch) return;
+    // Without a grace, the report only keeps the session's instances from becoming suspects.
+    if (view.graceMs === 0 && view.ephemeralCount === 0) return;
     this.#ports.reports.closed(session, epoch);
   }
 }

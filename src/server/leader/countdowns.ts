@@ -2,7 +2,7 @@
  * The leader's countdowns: who has not been heard from for its timeout, whose disconnect grace is
  * over. Kept in *credited* milliseconds: a tick credits at most two tick lengths, so a stalled leader
  * charges its own pause to nobody (contract S6). Volatile: a new leader starts every countdown at full.
- * It names suspects; proposing their end, after a quorum round, is the caller's business.
+ * It names the sessions that are due; proposing their end, after a quorum round, is the caller's business.
  *
  * Invariant: no session is named before its timeout (or grace) of credited time after its last touch.
  */
@@ -42,7 +42,8 @@ interface Countdown {
   droppedEpoch: number;
 }
 
-export interface Suspect {
+/** A session whose timeout or grace is over. */
+export interface DueSession {
   readonly session: SessionId;
   readonly epoch: number;
   readonly cause: 'expiry' | 'grace';
@@ -54,6 +55,11 @@ export class SessionClocks {
   readonly #wheel = new Map<number, Set<SessionId>>();
   /** Credited times of recent peer closes of sessions with grace, oldest first. */
   #drops: number[] = [];
+  /** Sessions whose client has closed the connection, except in a mass disconnect. */
+  readonly #closed = new Set<SessionId>();
+  /** The sessions without a grace among them, which are counted apart. */
+  readonly #closedWithoutGrace = new Set<SessionId>();
+  #massCloseUntil = 0;
   #now = 0;
   #turned = 0;
   #graceSessions = 0;
@@ -68,6 +74,24 @@ export class SessionClocks {
 
   get count(): number {
     return this.#countdowns.size;
+  }
+
+  /** Credited milliseconds since this member became the leader. */
+  get now(): number {
+    return this.#now;
+  }
+
+  /** The credited time of the session's last touch; undefined if there is no such session. */
+  lastHeard(session: SessionId): number | undefined {
+    const countdown = this.#countdowns.get(session);
+    return countdown && countdown.deadline - countdown.timeoutMs;
+  }
+
+  /** Whether it has sent no touch for half its timeout, without having closed its connection. */
+  isSilent(session: SessionId): boolean {
+    const countdown = this.#countdowns.get(session);
+    if (countdown === undefined || this.#closed.has(session)) return false;
+    return countdown.deadline - this.#now <= countdown.timeoutMs / 2;
   }
 
   get isGraceSuspended(): boolean {
@@ -93,6 +117,7 @@ export class SessionClocks {
     const state = { slot: 0, ending: false, droppedEpoch: 0 };
     const countdown = { epoch, timeoutMs, graceMs, deadline, graceDeadline, ...state };
     this.#countdowns.set(session.id, countdown);
+    if (graceDeadline !== Infinity) this.#closed.add(session.id);
     if (graceMs > 0) {
       this.#graceSessions++;
       this.#longestTimeoutMs = Math.max(this.#longestTimeoutMs, timeoutMs);
@@ -105,6 +130,8 @@ export class SessionClocks {
     const countdown = this.#countdowns.get(session);
     if (countdown === undefined) return;
     this.#countdowns.delete(session);
+    this.#closed.delete(session);
+    this.#closedWithoutGrace.delete(session);
     if (countdown.graceMs > 0) this.#graceSessions--;
     this.#wheel.get(countdown.slot)?.delete(session);
   }
@@ -120,10 +147,14 @@ export class SessionClocks {
   /** Its connection was closed by the peer. True: its Detach should be proposed. */
   dropped(session: SessionId, epoch: number): boolean {
     const countdown = this.#countdowns.get(session);
-    if (countdown === undefined || countdown.epoch !== epoch || countdown.graceMs === 0)
-      return false;
+    if (countdown === undefined || countdown.epoch !== epoch) return false;
     if (countdown.graceDeadline !== Infinity || countdown.droppedEpoch === epoch) return false;
     countdown.droppedEpoch = epoch;
+    if (countdown.graceMs === 0) {
+      this.#closeWithoutGrace(session, countdown);
+      return false;
+    }
+    if (!this.isGraceSuspended) this.#closed.add(session);
     this.#countDrop();
     return true;
   }
@@ -133,6 +164,7 @@ export class SessionClocks {
     const countdown = this.#countdowns.get(session);
     if (countdown === undefined || countdown.epoch !== epoch || this.isGraceSuspended) return;
     countdown.graceDeadline = this.#now + countdown.graceMs;
+    this.#closed.add(session);
     this.#place(session, countdown);
   }
 
@@ -141,9 +173,9 @@ export class SessionClocks {
     this.#now += Math.min(Math.max(elapsedMs, 0), 2 * this.#tickMs);
   }
 
-  /** Those whose countdown is over, at most `limit`; they stay suspects until ended or touched. */
-  suspects(limit: number): Suspect[] {
-    const found: Suspect[] = [];
+  /** Those whose countdown is over, at most `limit`; they stay due until ended or touched. */
+  due(limit: number): DueSession[] {
+    const found: DueSession[] = [];
     const current = Math.floor(this.#now / this.#tickMs);
     for (; this.#turned <= current; this.#turned++) {
       const slot = this.#wheel.get(this.#turned);
@@ -155,17 +187,16 @@ export class SessionClocks {
   }
 
   /** After the quorum round: still over? Marks it as ending. */
-  confirm(suspect: Suspect): boolean {
-    const countdown = this.#countdowns.get(suspect.session);
-    if (countdown === undefined || countdown.ending || countdown.epoch !== suspect.epoch)
-      return false;
+  confirm({ session, epoch }: DueSession): boolean {
+    const countdown = this.#countdowns.get(session);
+    if (countdown === undefined || countdown.ending || countdown.epoch !== epoch) return false;
     if (this.#cause(countdown) === undefined) return false;
     countdown.ending = true;
     return true;
   }
 
   /** False when the limit was reached before the slot was empty. */
-  #turn(slot: Set<SessionId>, limit: number, found: Suspect[]): boolean {
+  #turn(slot: Set<SessionId>, limit: number, found: DueSession[]): boolean {
     for (const session of slot) {
       if (found.length >= limit) return false;
       slot.delete(session);
@@ -182,7 +213,7 @@ export class SessionClocks {
     return countdown.graceDeadline <= this.#now ? 'grace' : undefined;
   }
 
-  /** A suspect is looked at again soon: its round may fail. */
+  /** A session that is due is looked at again soon: its round may fail. */
   #lookAgain(session: SessionId): void {
     const countdown = this.#countdowns.get(session)!;
     countdown.slot = this.#turned + LOOK_AGAIN_TICKS;
@@ -212,20 +243,33 @@ export class SessionClocks {
     if (this.#isMass(this.#drops.length)) this.#suspendGraces();
   }
 
-  #isMass(dropped: number): boolean {
-    if (dropped < MASS_DISCONNECT_SESSIONS_MIN) return false;
-    return dropped > this.#graceSessions * MASS_DISCONNECT_SHARE;
+  /** The same threshold for sessions without a grace, such as those of ZooKeeper's clients. */
+  #closeWithoutGrace(session: SessionId, { timeoutMs }: Countdown): void {
+    if (this.#now < this.#massCloseUntil) return;
+    this.#closed.add(session);
+    const closed = this.#closedWithoutGrace.add(session);
+    if (!this.#isMass(closed.size, this.count - this.#graceSessions)) return;
+    for (const other of closed) this.#closed.delete(other);
+    closed.clear();
+    this.#massCloseUntil = this.#now + timeoutMs;
+  }
+
+  #isMass(dropped: number, sessions = this.#graceSessions): boolean {
+    return dropped >= MASS_DISCONNECT_SESSIONS_MIN && dropped > sessions * MASS_DISCONNECT_SHARE;
   }
 
   /** For as long as it may take everyone to come back: some attach, and drop once more on the way. */
   #suspendGraces(): void {
     if (!this.isGraceSuspended)
-      for (const countdown of this.#countdowns.values()) countdown.graceDeadline = Infinity;
+      for (const [session, countdown] of this.#countdowns) {
+        countdown.graceDeadline = Infinity;
+        if (countdown.graceMs > 0) this.#closed.delete(session);
+      }
     this.#graceSuspendedUntil = this.#now + this.#longestTimeoutMs;
   }
 }
 
-/** Session ticks until a suspect whose end has not come is named again. */
+/** Session ticks until a due session whose end has not come is named again. */
 const LOOK_AGAIN_TICKS = 10;
 
 interface ReaperPorts {

@@ -7,6 +7,7 @@ import { versionNeeded } from '../../codec/command.js';
 import type { Raft } from '../../raft/raft.js';
 import type { State } from '../../tree/tree.js';
 import type { CommandBody, LeaderCommand } from '../../types/command.js';
+import type { TreeEvent } from '../../types/event.js';
 import type { Index, MemberId, SessionId, Term } from '../../types/ids.js';
 import { EXPIRIES_PER_TICK_MAX, RESTORED_SESSION_MS } from '../../types/limits.js';
 import type { EntryBatch } from '../../types/log.js';
@@ -21,11 +22,11 @@ import { Acceptor, addOwnEntry, BatchBuilder, type Proposer } from '../writes/fo
 import {
   type ClockedSession,
   createReview,
+  type DueSession,
   Reaper,
   SessionClocks,
-  type Suspect,
 } from './countdowns.js';
-import { FilledPlaces, type Losses } from './losses.js';
+import { SuspectMonitor } from './suspect-monitor.js';
 
 /** The log, as its leader writes to it. */
 export interface LeaderLog {
@@ -43,7 +44,6 @@ interface LeadingPorts {
   readonly log: LeaderLog;
   readonly rounds: Rounds;
   readonly outgoing: Pick<Outgoing, 'send'>;
-  readonly losses: Losses;
 }
 
 type LeadingTuning = Pick<Tuning, 'sessionTickMs' | 'containerIdleMs'>;
@@ -60,8 +60,8 @@ export class Leading {
   #clocks!: SessionClocks;
   #reaper!: Reaper;
   #review!: () => void;
-  readonly #places: FilledPlaces;
-  /** When it last looked whether suspects are still to be kept, or others to come back. */
+  #suspects!: SuspectMonitor;
+  /** When it last looked for empty placeholder sessions. */
   #lookedAtMs = 0;
   /** Ends of nodes and overrides proposed so far. */
   reaps = 0;
@@ -76,7 +76,6 @@ export class Leading {
     this.#ports = ports;
     this.#tuning = tuning;
     this.#startOver();
-    this.#places = new FilledPlaces(state);
     this.#acceptor = new Acceptor({
       appliedNumber: (member, boot) => state.tree.originNumber(member, boot),
       propose: (batch) => isWithin(batch, state.tree.version) && log.propose(batch),
@@ -95,8 +94,6 @@ export class Leading {
     this.#advancedAtMs = this.#ports.clock.nowMs();
     this.#tickedAtMs = this.#advancedAtMs;
     this.#lookedAtMs = this.#advancedAtMs;
-    this.#ports.losses.restart();
-    this.#places.restart();
     this.#clocks.startAll(this.#clockedSessions());
     for (const [to, reply] of this.#acceptor.open()) this.#ports.outgoing.send(to, reply);
   }
@@ -156,11 +153,12 @@ export class Leading {
     this.#tickedAtMs = this.#advancedAtMs;
     this.#review();
     this.#confirmReports();
-    const suspects = this.#clocks.suspects(EXPIRIES_PER_TICK_MAX);
-    if (suspects.length > 0) this.#whenConfirmed(() => this.#expire(suspects));
+    const due = this.#clocks.due(EXPIRIES_PER_TICK_MAX);
+    if (due.length > 0) this.#whenConfirmed(() => this.#expire(due));
+    this.#suspects.tick();
     if (this.#advancedAtMs - this.#lookedAtMs < LOOK_MS) return;
     this.#lookedAtMs = this.#advancedAtMs;
-    this.#look();
+    this.#endEmptyKeepers();
   }
 
   /** An act of the leader's own, with what else this turn has. */
@@ -198,6 +196,11 @@ export class Leading {
   ownApplied(body: CommandBody): void {
     if (body.kind === 'reap') this.#reaper.reapApplied(body.path);
     else if (body.kind === 'expireOverride') this.#reaper.overrideApplied(body);
+    else if (body.kind === 'updateSuspect') this.#suspects.updateApplied(body);
+  }
+
+  eventsApplied(events: readonly TreeEvent[]): void {
+    if (this.#isOpen) this.#suspects.applied(events);
   }
 
   #confirmReports(): void {
@@ -218,10 +221,12 @@ export class Leading {
       this.reaps++;
       this.propose(body);
     };
-    const reaping = { state, stampMs: () => log.stampMs(), propose: reap };
+    const stampMs = (): number => log.stampMs();
+    const reaping = { state, stampMs, propose: reap };
     this.#clocks = new SessionClocks(this.#tuning.sessionTickMs);
     this.#reaper = new Reaper(reaping, { tickMs, containerIdleMs });
     this.#review = createReview({ state, propose });
+    this.#suspects = new SuspectMonitor({ state, sessions: this.#clocks, stampMs, propose });
   }
 
   *#clockedSessions(): Iterable<ClockedSession> {
@@ -235,48 +240,35 @@ export class Leading {
     return { ...view, timeoutMs: Math.max(left, RESTORED_SESSION_MS) };
   }
 
-  /** All that end now are judged together, and with those of the last minute. */
-  #expire(suspects: readonly Suspect[]): void {
-    const { state, losses, log } = this.#ports;
+  #expire(due: readonly DueSession[]): void {
+    const { state, log } = this.#ports;
     const { tree } = state;
-    const ending = suspects.filter(
-      (suspect) => tree.session(suspect.session) !== undefined && this.#clocks.confirm(suspect),
+    const ending = due.filter(
+      (one) => tree.session(one.session) !== undefined && this.#clocks.confirm(one),
     );
-    const silent = ending.map(({ session }) => session).filter((id) => !tree.session(id)!.isKeeper);
-    if (silent.length > 0) losses.judge(silent, log.stampMs());
+    const timedOut = new Set(
+      ending
+        .map(({ session }) => session)
+        .filter((id) => !tree.session(id)!.isKeeper && this.#clocks.isSilent(id)),
+    );
+    const listed = this.#suspects.selectListed([...timedOut]);
     for (const { session, epoch, cause } of ending) {
-      const { lastRevision, isKeeper } = tree.session(session)!;
-      const keepsInstances = !isKeeper && losses.keeps(session);
+      const { lastRevision } = tree.session(session)!;
+      const ifTimedOut = listed.has(session) ? 'listed' : 'unlisted';
+      const suspects = timedOut.has(session) ? ifTimedOut : 'none';
       const at = { session, epoch, lastRevision, term: log.term };
-      this.propose({ kind: 'expireSession', ...at, cause, keepsInstances });
-    }
-    if (silent.length > 0) this.#recall();
-  }
-
-  /** Those come back that had left before it was known that they are too many. */
-  #recall(): void {
-    for (const body of this.#ports.losses.recalls(EXPIRIES_PER_TICK_MAX)) {
-      this.#places.recalled(body.path);
-      this.propose(body);
+      this.propose({ kind: 'expireSession', ...at, cause, suspects });
     }
   }
 
-  /** A leader may have died before all had come back, and keepers may have nobody left to keep. */
-  #look(): void {
-    const { losses, log } = this.#ports;
-    if (losses.isAny) {
-      this.#whenConfirmed(() => {
-        losses.judge([], log.stampMs());
-        this.#recall();
-      });
-    }
-    const filled = this.#places.look().slice(0, KEEPERS_ENDED_MAX);
-    if (filled.length === 0) return;
+  #endEmptyKeepers(): void {
+    const { state, log } = this.#ports;
+    const empty = [...state.tree.keepers()].filter(({ paths }) => paths.length === 0);
+    if (empty.length === 0) return;
     this.#whenConfirmed(() => {
-      const { term } = log;
-      for (const { session, epoch, lastRevision } of filled) {
-        const end = { session, epoch, lastRevision, term, cause: 'expiry' } as const;
-        this.propose({ kind: 'expireSession', ...end, keepsInstances: false });
+      for (const { session, epoch, lastRevision } of empty.slice(0, KEEPERS_ENDED_MAX)) {
+        const end = { session, epoch, lastRevision, term: log.term, cause: 'expiry' } as const;
+        this.propose({ kind: 'expireSession', ...end, suspects: 'none' });
       }
     });
   }
@@ -289,7 +281,7 @@ export class Leading {
   }
 }
 
-/** Between two looks at who is kept, and who is to come back. */
+/** Between two looks for empty placeholder sessions. */
 const LOOK_MS = 1_000;
 /** As many as may expire meanwhile. */
 const KEEPERS_ENDED_MAX = 10 * EXPIRIES_PER_TICK_MAX;

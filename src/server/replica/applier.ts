@@ -43,7 +43,7 @@ export interface ApplierPorts {
   readonly gate: Gate;
   readonly recent: RecentEvents;
   readonly counts: Pick<RollCounts, 'applied' | 'forget'>;
-  readonly losses: { applied(result: ApplyResult, time: number): void };
+  readonly leading: { eventsApplied(events: ApplyResult['events']): void };
   /** What a leader had put into the log by itself, whoever it was. */
   leadersApplied(body: CommandBody, revision: Revision): void;
 }
@@ -161,7 +161,7 @@ export class Applier {
     this.#ports.watches.publish(result.events);
     this.#ports.counts.applied(result.events, context.time);
     this.#ports.recent.applied(result, context.time);
-    this.#ports.losses.applied(result, context.time);
+    this.#ports.leading.eventsApplied(result.events);
     if (result.session !== undefined) sessions.changed(result.session);
     sessions.active(envelope);
     if (envelope.origin.number === 0) this.#ports.leadersApplied(body, context.revision);

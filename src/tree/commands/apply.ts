@@ -15,13 +15,7 @@ import {
   transactionProblem,
 } from '../permission.js';
 import { DONE, refused, type Work } from '../work.js';
-import {
-  applyDeregister,
-  applyDropSuspects,
-  applyRecall,
-  applyRegister,
-  applyUpdate,
-} from './catalog.js';
+import { applyDeregister, applyRegister, applyUpdate } from './catalog.js';
 import { applyCreateNamespace, applyRemoveNamespace } from './namespace.js';
 import {
   applyCreate,
@@ -45,6 +39,7 @@ import {
   applyReview,
   applyRevoke,
 } from './session.js';
+import { applyDropSuspects, applyReportTimeout, applyUpdateSuspect } from './suspects.js';
 import { applyTransact } from './transact.js';
 
 interface Row<Body> {
@@ -113,7 +108,8 @@ const COMMANDS: {
       return DONE;
     },
   },
-  recallInstance: { lacks: byLeader, apply: applyRecall },
+  updateSuspect: { lacks: byLeader, apply: applyUpdateSuspect },
+  reportTimeout: { lacks: needs('register', ofService), apply: applyReportTimeout },
   dropSuspects: { lacks: needs('operate', ofService), apply: applyDropSuspects },
   markDigest: { lacks: byLeader, apply: done },
   skip: { lacks: nothing, apply: done },

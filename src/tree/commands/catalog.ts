@@ -2,24 +2,15 @@
  * Claims on the roll. A claim's incarnation is its revision; a fresh start may take
  * over what is evidently its own place, and whoever was displaced can change nothing any more.
  */
-import { decodePlace, instancePath, servicePath, suspectData } from '../../codec/instance.js';
-import type {
-  Deregister,
-  DropSuspects,
-  RecallInstance,
-  Register,
-  UpdateInstance,
-} from '../../types/command.js';
-import { asSessionId, NO_INDEX, NO_SESSION } from '../../types/ids.js';
-import { namespaceOf, rootAbove } from '../../types/namespace.js';
+import { decodePlace, instancePath, servicePath } from '../../codec/instance.js';
+import type { Deregister, Register, UpdateInstance } from '../../types/command.js';
+import { NO_INDEX, NO_SESSION } from '../../types/ids.js';
 import { DELETE, type Override, WRITE } from '../../types/node.js';
-import type { Done, Outcome, Refused, Removed } from '../../types/outcome.js';
+import type { Outcome, Refused } from '../../types/outcome.js';
 import { parentPath } from '../../types/path.js';
-import { holderOf } from '../../types/shares.js';
 import { placeText } from '../departures.js';
-import { addKeeper } from '../keepers.js';
 import type { NodeRecord } from '../nodes.js';
-import { DONE, refused, type Work } from '../work.js';
+import { refused, type Work } from '../work.js';
 import { ensureService, makingProblem } from './service.js';
 
 export function applyRegister(body: Register, work: Work): Outcome {
@@ -138,39 +129,4 @@ function describeTakenOff({ who, reason, until }: Override, time: number): strin
   const howLong =
     until === 0 ? 'until that is lifted' : `for another ${Math.ceil((until - time) / 1000)} s`;
   return `was deregistered by ${by}${why}, ${howLong}`;
-}
-
-/** In a session of its own, for each had its own: so one goes without the others. */
-export function applyRecall({ path, data, acl, identities }: RecallInstance, work: Work): Done {
-  const { nodes, overrides } = work.state;
-  const service = nodes.get(parentPath(path)!);
-  const said = suspectData(data);
-  // Whoever took the service away does not want it back.
-  if (service === undefined || service.kind === 'ephemeral' || said === undefined) return DONE;
-  if (nodes.get(path) !== undefined || isTakenOff(overrides.get(path), work.time)) return DONE;
-  if (work.hasQuotas && work.overQuotaBy([path], said.length) !== undefined) return DONE;
-  const id = asSessionId(work.revision);
-  const namespace = namespaceOf(rootAbove(path));
-  const { member } = work.envelope.origin;
-  const owner = { member, namespace, holder: holderOf(identities), identities };
-  addKeeper(owner, { id, keeping: 'loss' }, work);
-  const claim = { owner: id, ttlMs: 0, incarnation: work.revision };
-  work.create(service, { path, data: said, kind: 'ephemeral', acl, ...claim }, 'loss');
-  work.change = { type: 'opened', session: id, epoch: 1 };
-  return DONE;
-}
-
-/** All that nobody has claimed, whatever they were kept for. */
-export function applyDropSuspects(body: DropSuspects, work: Work): Removed | Refused {
-  const path = servicePath(body.service);
-  const service = work.state.nodes.get(path);
-  if (service === undefined) return refused('NO_NODE', path);
-  if (!work.may(DELETE, service)) return refused('DENIED', path);
-  const instances: NodeRecord[] = [];
-  service.children?.appendTo(instances);
-  const suspects = instances.filter((node) => work.state.ownerOf(node)?.keeping !== undefined);
-  if (suspects.length === 0) return { type: 'removed', nodes: 0 };
-  work.audit('deregister', body.service, body);
-  for (const node of suspects) work.delete(node, 'operator');
-  return { type: 'removed', nodes: suspects.length };
 }

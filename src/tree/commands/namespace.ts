@@ -2,7 +2,7 @@
 import { SERVICES_ROOT } from '../../codec/instance.js';
 import type { CreateNamespace, RemoveNamespace } from '../../types/command.js';
 import { NAMESPACES_MAX } from '../../types/limits.js';
-import { fullPath, rootOf } from '../../types/namespace.js';
+import { fullPath, rootAbove, rootOf } from '../../types/namespace.js';
 import type { Outcome, Refused } from '../../types/outcome.js';
 import type { NodeRecord } from '../nodes.js';
 import { DONE, refused, type Work } from '../work.js';
@@ -31,6 +31,7 @@ export function applyRemoveNamespace(body: RemoveNamespace, work: Work): Outcome
   rights.removeAll(root.path);
   quotas.removeWithin(root.path);
   overrides.removeWithin(root.path);
+  work.state.suspects.removeWhere(({ path }) => rootAbove(path) === root.path);
   past.removeNamespace(root.path);
   work.removeRoot(root);
   work.audit('namespace', `${name} removed`, body);

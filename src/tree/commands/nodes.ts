@@ -62,12 +62,13 @@ function newProblem(path: string, { data }: Create, work: Work): Refused | undef
 }
 
 /**
- * Clients of ZooKeeper register by making a node. Many wait until the one of their former session has gone: that of a suspect would
- * keep them waiting for a quarter of an hour.
+ * Whether the create replaces a suspect. ZooKeeper's clients register by creating a node. They do
+ * not see a suspect that timed out, and would wait for a restored one to go.
  */
 function isClaim({ nodeKind }: Create, held: NodeRecord, { state, session }: Work): boolean {
-  const isKept = state.ownerOf(held)?.keeping !== undefined;
-  return isKept && nodeKind === 'ephemeral' && session !== undefined;
+  const keeping = state.ownerOf(held)?.keeping;
+  if (keeping !== 'restore') return keeping === 'loss';
+  return nodeKind === 'ephemeral' && session !== undefined;
 }
 
 function suffix(createCount: number): string {

@@ -30,6 +30,7 @@ export function applyOverride(body: SetOverride, work: Work): Done | Refused {
     overrides.set(service, id, { action, who, reason, until, revision: work.revision });
   }
   work.audit(ACTIONS[action], `${service}/${id}`, { who, why: reason });
+  if (action === 'deregister') work.state.suspects.remove(path);
   show(body, action === 'deregister', work);
   return DONE;
 }

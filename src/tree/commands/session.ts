@@ -15,11 +15,11 @@ import { asSessionId } from '../../types/ids.js';
 import type { Done, Outcome, Refused, Removed, SessionAttached } from '../../types/outcome.js';
 import { comparePaths } from '../../types/path.js';
 import { holderOf } from '../../types/shares.js';
-import { endButInstances } from '../keepers.js';
 import type { NodeRecord } from '../nodes.js';
 import { lostBy } from '../rights-lost.js';
 import { isEqual, SessionRecord } from '../sessions.js';
 import { DONE, type EndCause, refused, type Work } from '../work.js';
+import { timeOutSession } from './suspects.js';
 
 /** A repeated open finds the session by its secret and attaches to it. */
 export function applyOpen(body: OpenSession, work: Work): Outcome {
@@ -86,18 +86,10 @@ export function applyExpire(body: ExpireSession, work: Work): Done {
   if (session === undefined || body.term !== work.term) return DONE;
   if (session.epoch !== body.epoch || session.lastRevision > body.lastRevision) return DONE;
   if (body.cause === 'grace' && !session.detached) return DONE;
-  if (body.keepsInstances && session.keeping === undefined)
-    passInstances(session, body.cause, work);
-  else endSession(session, body.cause, work);
+  if (body.suspects === 'none' || session.keeping !== undefined)
+    endSession(session, body.cause, work);
+  else timeOutSession(session, body, work);
   return DONE;
-}
-
-/** The session ends like every other one, but its instances stay: too many sessions fell silent at once. */
-function passInstances(session: SessionRecord, cause: ExpireSession['cause'], work: Work): void {
-  const id = asSessionId(work.revision);
-  const isKept = endButInstances(session, { id, keeping: 'loss', cause }, work);
-  const keeper = isKept ? id : undefined;
-  work.change = { type: 'ended', session: session.id, cause, keeper };
 }
 
 /** An operator's act: the nodes go as by a close, and the audit says who did it. */

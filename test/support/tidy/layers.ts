@@ -107,7 +107,7 @@ export const LAYERS: readonly Layer[] = [
   },
   { folder: 'server/writes', imports: [...ROOM, 'server/clients'] },
   { folder: 'server/membership', imports: ROOM },
-  { folder: 'server/leader', imports: [...ROOM, 'server/clients', 'server/writes'] },
+  { folder: 'server/leader', imports: [...ROOM, 'roll', 'server/clients', 'server/writes'] },
   {
     folder: 'server/replica',
     imports: [

@@ -82,7 +82,7 @@ describe('an end', () => {
     setting.pass(1_900);
     expect(setting.proposed).toEqual([]);
     setting.pass(5_000);
-    const decided = { epoch: 1, lastRevision: 1, term: 1, cause: 'expiry', keepsInstances: false };
+    const decided = { epoch: 1, lastRevision: 1, term: 1, cause: 'expiry', suspects: 'none' };
     expect(setting.proposed).toEqual([{ kind: 'expireSession', session, ...decided }]);
   });
 

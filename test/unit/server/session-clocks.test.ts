@@ -31,7 +31,7 @@ function pass(clocks: SessionClocks, ms: number): Suspect[] {
   const named: Suspect[] = [];
   for (let left = ms; left > 0; left -= TICK_MS) {
     clocks.advance(Math.min(left, TICK_MS));
-    named.push(...clocks.suspects(1_000));
+    named.push(...clocks.due(1_000));
   }
   return named;
 }
@@ -78,10 +78,10 @@ describe('a timeout', () => {
     const clocks = withSessions(1);
     for (let i = 0; i < 9; i++) {
       clocks.advance(60_000);
-      expect(clocks.suspects(10)).toEqual([]);
+      expect(clocks.due(10)).toEqual([]);
     }
     clocks.advance(60_000);
-    expect(clocks.suspects(10)).toHaveLength(1);
+    expect(clocks.due(10)).toHaveLength(1);
   });
 
   it('does not run backwards with a clock that does', () => {
@@ -146,7 +146,7 @@ describe('a suspect', () => {
     const clocks = withSessions(25);
     clocks.advance(100);
     for (let i = 0; i < 19; i++) clocks.advance(100);
-    const named = [clocks.suspects(10), clocks.suspects(10), clocks.suspects(10)];
+    const named = [clocks.due(10), clocks.due(10), clocks.due(10)];
     expect(named.map((suspects) => suspects.length)).toEqual([10, 10, 5]);
     expect(new Set(named.flat().map(({ session }) => session)).size).toBe(25);
   });
@@ -340,7 +340,7 @@ class Slow {
   #pass(ms: number): void {
     this.#nowMs += Math.max(ms, 0);
     this.clocks.advance(ms);
-    for (const suspect of this.clocks.suspects(3)) {
+    for (const suspect of this.clocks.due(3)) {
       expect(this.known.get(suspect.session)?.epoch).toBe(suspect.epoch);
       this.#suspects.set(suspect.session, suspect);
       this.#expectOver(suspect);
@@ -371,7 +371,7 @@ class Slow {
     const named = new Set<number>();
     for (let i = 0; i < 2_500 / TICK_MS + 13; i++) {
       this.clocks.advance(TICK_MS);
-      for (const { session } of this.clocks.suspects(5)) named.add(session);
+      for (const { session } of this.clocks.due(5)) named.add(session);
     }
     expect([...named].sort()).toEqual([...this.known.keys()].sort());
   }

@@ -34,7 +34,7 @@ describe('a departure', () => {
     epoch: 1,
     lastRevision,
     term,
-    keepsInstances: false,
+    suspects: 'none',
   } as const;
   const detach = { kind: 'detachSession', session: sid(1), epoch: 1, term } as const;
   const none = { incarnation: rev(0), ...A };

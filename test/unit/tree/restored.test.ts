@@ -58,7 +58,7 @@ test('a server claims its place under a new session, wherever it is now, and kee
       lastRevision,
       term: asTerm(1),
       cause: 'expiry',
-      keepsInstances: false,
+      suspects: 'none',
     } as const;
     const { events } = driver.apply({ kind: 'expireSession', ...terms });
     expect(events.map(({ cause }) => cause)).toEqual(['restore']);

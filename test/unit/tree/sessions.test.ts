@@ -98,7 +98,7 @@ describe('expiry', () => {
     lastRevision: asRevision(session),
     term: asTerm(1),
     cause: 'expiry',
-    keepsInstances: false,
+    suspects: 'none',
     ...options,
   });
 

@@ -210,7 +210,7 @@ const expiry = ((): Run => {
     ...end,
     lastRevision: asIndex(0),
     cause: 'expiry',
-    keepsInstances: false,
+    suspects: 'none',
   });
   encodeCommand({ ...sender, origin, identities: [] }, body, writer);
   const bytes = writer.finish();

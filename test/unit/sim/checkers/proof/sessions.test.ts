@@ -22,7 +22,7 @@ function expiry(made: Sample, session: number, cause: 'expiry' | 'grace'): Comma
     term: asTerm(1),
     lastRevision,
     cause,
-    keepsInstances: false,
+    suspects: 'none',
   };
 }
 

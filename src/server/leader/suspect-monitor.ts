@@ -1,0 +1,315 @@
+/**
+ * The leader's control loop for suspects. It applies `selectSuspects` to each service that has
+ * some, and proposes the entries that list, unlist and end them. Its timers are volatile, and count
+ * credited time like session timers.
+ *
+ * Instances that are cut off together time out, and come back, one after another. So that the list
+ * does not shrink to one instance in between, a suspect can be *held*: it stays listed for at most
+ * one of its own timeouts although the rule would not serve it.
+ */
+import { suspectTimeoutOf } from '../../codec/balancing-fields.js';
+import { decodeSettings } from '../../codec/settings.js';
+import { sideOf, splitOf } from '../../roll/split.js';
+import { type Suspect, type SuspectPolicy, selectSuspects } from '../../roll/suspects.js';
+import type { AddressClaim, ServiceMember, SuspectInfo } from '../../tree/service-members.js';
+import { addressKey } from '../../tree/suspects.js';
+import type { State } from '../../tree/tree.js';
+import type { UpdateSuspect } from '../../types/command.js';
+import type { TreeEvent } from '../../types/event.js';
+import { groupBy } from '../../types/groups.js';
+import { NO_SESSION, type SessionId } from '../../types/ids.js';
+import { isHealthy } from '../../types/instance.js';
+import { EXPIRIES_PER_TICK_MAX } from '../../types/limits.js';
+import { rootAbove } from '../../types/namespace.js';
+import { parentPath } from '../../types/path.js';
+import { NO_SETTINGS } from '../../types/settings.js';
+import type { SessionClocks } from './countdowns.js';
+
+/** A service is evaluated at least this often: an override of an unlisted suspect has no event. */
+const EVALUATE_EVERY_MS = 1_000;
+/** An expiry that has made no suspect after this long never will: the session has survived. */
+const PROPOSAL_MS_MAX = 30_000;
+
+export interface SuspectMonitorDeps {
+  readonly state: State;
+  readonly sessions: Pick<SessionClocks, 'now' | 'isSilent' | 'lastHeard'>;
+  /** The leader's clock: milliseconds since 1970. */
+  stampMs(): number;
+  propose(body: UpdateSuspect): void;
+}
+
+interface Hold {
+  /**
+   * `cut`: other instances were silent when it timed out, or a former leader listed it. `probe`: no
+   * other instance has answered a probe since. `recovery`: another suspect has come back.
+   */
+  readonly reason: 'cut' | 'probe' | 'recovery';
+  readonly until: number;
+}
+
+interface Timer {
+  /** Of the suspect's row: a later timeout of the same instance has a new timer. */
+  readonly revision: number;
+  readonly timedOutAt: number;
+  hold: Hold | undefined;
+  /** The rule itself served it at the last evaluation. */
+  wasSelected: boolean;
+  /** A proposal for it is not yet applied. */
+  isPending: boolean;
+}
+
+interface Monitored {
+  timers: ReadonlyMap<string, Timer>;
+  dueAt: number;
+}
+
+interface Service extends SuspectPolicy {
+  readonly path: string;
+  readonly suspectTimeoutMs: number;
+  readonly suspects: readonly SuspectInfo[];
+}
+
+type Named = Suspect & { readonly path: string };
+
+export class SuspectMonitor {
+  readonly #deps: SuspectMonitorDeps;
+  readonly #services = new Map<string, Monitored>();
+  /** Suspects of later revisions began under this leader. */
+  readonly #firstRevision: number;
+  /** Instances whose expiry was proposed with a hold, and when. */
+  readonly #cutOff = new Map<string, number>();
+  #budget = 0;
+
+  constructor(deps: SuspectMonitorDeps) {
+    this.#deps = deps;
+    this.#firstRevision = deps.state.tree.revision;
+  }
+
+  /** Of the sessions that time out now, returns those whose instances stay listed. */
+  selectListed(sessions: readonly SessionId[]): ReadonlySet<SessionId> {
+    const { members } = this.#deps.state.tree;
+    const owned = sessions.flatMap((session) =>
+      [...members.pathsOwnedBy(session)].map((path) => ({ session, path })),
+    );
+    const listed = new Set<SessionId>();
+    for (const [path, expiring] of groupBy(owned, (instance) => parentPath(instance.path)!)) {
+      const service = this.#read(path);
+      if (service.suspectTimeoutMs === 0) continue;
+      const served = this.#anticipate(service, this.#isSilent).any;
+      for (const instance of expiring) {
+        this.#cutOff.delete(instance.path);
+        if (!served.has(instance.path)) continue;
+        listed.add(instance.session);
+        this.#cutOff.set(instance.path, this.#deps.sessions.now);
+      }
+    }
+    return listed;
+  }
+
+  /** Schedules the services that an applied entry has changed for the next tick. */
+  applied(events: readonly TreeEvent[]): void {
+    if (this.#services.size === 0) return;
+    for (const { path } of events) {
+      const monitored = this.#services.get(parentPath(path) ?? '') ?? this.#services.get(path);
+      if (monitored !== undefined) monitored.dueAt = 0;
+    }
+  }
+
+  updateApplied({ path }: UpdateSuspect): void {
+    const timer = this.#services.get(parentPath(path)!)?.timers.get(path);
+    if (timer !== undefined) timer.isPending = false;
+  }
+
+  /** Called once per session tick. */
+  tick(): void {
+    const { state, sessions } = this.#deps;
+    const { members } = state.tree;
+    for (const [path, proposedAt] of this.#cutOff)
+      if (proposedAt < sessions.now - PROPOSAL_MS_MAX) this.#cutOff.delete(path);
+    if (!members.hasSuspects && this.#services.size === 0) return;
+    const paths = new Set(members.servicesWithSuspects());
+    for (const path of this.#services.keys()) if (!paths.has(path)) this.#services.delete(path);
+    this.#budget = EXPIRIES_PER_TICK_MAX;
+    const toList: SuspectInfo[] = [];
+    for (const path of paths) {
+      const monitored = this.#services.get(path) ?? { timers: new Map(), dueAt: 0 };
+      this.#services.set(path, monitored);
+      if (monitored.dueAt <= sessions.now) toList.push(...this.#evaluate(path, monitored));
+    }
+    for (const [root, suspects] of groupBy(toList, ({ path }) => rootAbove(path)))
+      this.#listUnlessReplaced(root, suspects);
+  }
+
+  /** Proposes to unlist and to end suspects. Returns those that begin to be served. */
+  #evaluate(path: string, monitored: Monitored): SuspectInfo[] {
+    const { now } = this.#deps.sessions;
+    const service = this.#read(path);
+    const known = monitored.timers;
+    monitored.timers = this.#updateTimers(service, known);
+    const selected = pathsOf(selectSuspects(this.#instances(path), service.suspects, service));
+    this.#releaseHolds(service, monitored.timers, selected);
+    monitored.dueAt = now + EVALUATE_EVERY_MS;
+    return service.suspects.filter((suspect) => {
+      const timer = monitored.timers.get(suspect.path)!;
+      const isNew = known.get(suspect.path) !== timer;
+      const expiresAt = timer.timedOutAt + service.suspectTimeoutMs;
+      timer.wasSelected = selected.has(suspect.path);
+      const isServed = timer.wasSelected || timer.hold !== undefined;
+      monitored.dueAt = Math.min(monitored.dueAt, timer.hold === undefined ? expiresAt : now);
+      if (expiresAt <= now) this.#propose(suspect, 'end');
+      else if (isServed) return (!suspect.isListed || isNew) && !timer.isPending;
+      else if (suspect.isListed) this.#propose(suspect, 'unlist');
+      return false;
+    });
+  }
+
+  #updateTimers(service: Service, known: Monitored['timers']): Monitored['timers'] {
+    const { suspects, suspectTimeoutMs } = service;
+    const { now } = this.#deps.sessions;
+    const timers = new Map<string, Timer>();
+    for (const suspect of suspects) {
+      const timer = known.get(suspect.path);
+      const isSame = timer?.revision === suspect.row.revision;
+      timers.set(suspect.path, isSame ? timer : this.#startTimer(suspect));
+    }
+    const hasRecovered = [...known].some(
+      ([path, { timedOutAt }]) => !timers.has(path) && timedOutAt + suspectTimeoutMs > now,
+    );
+    if (!hasRecovered) return timers;
+    for (const { path, row, isListed } of suspects) {
+      const timer = timers.get(path)!;
+      if (isListed && timer.wasSelected)
+        timer.hold = { reason: 'recovery', until: now + row.timeoutMs };
+    }
+    return timers;
+  }
+
+  #startTimer({ path, row, isListed }: SuspectInfo): Timer {
+    const { now } = this.#deps.sessions;
+    const { revision, source, timeoutMs } = row;
+    const isInherited = revision <= this.#firstRevision;
+    const wasCutOff = this.#cutOff.delete(path);
+    const timedOutAt = isInherited ? now - Math.max(0, this.#deps.stampMs() - row.time) : now;
+    const reason = source === 'probe' && !isInherited ? 'probe' : 'cut';
+    const isHeld = isListed && (isInherited || wasCutOff || source === 'probe');
+    const hold = isHeld ? ({ reason, until: now + timeoutMs } as const) : undefined;
+    return { revision, timedOutAt, hold, wasSelected: false, isPending: false };
+  }
+
+  /** A hold ends with its time, or as soon as the staggered timeouts that it bridges are over. */
+  #releaseHolds(
+    service: Service,
+    timers: Monitored['timers'],
+    selected: ReadonlySet<string>,
+  ): void {
+    const { sessions } = this.#deps;
+    for (const [path, timer] of timers) {
+      const isOver = timer.hold?.reason !== 'recovery' && selected.has(path);
+      if (isOver || (timer.hold?.until ?? 0) <= sessions.now) timer.hold = undefined;
+    }
+    const held = groupBy(timers, ([, { hold }]) => hold?.reason);
+    const cut = held.get('cut') ?? [];
+    if (cut.length > 0) {
+      const { whole } = this.#anticipate(service, this.#isSilent);
+      const sideIsGone = this.#anticipate({ ...service, minimumHealthy: 0 }, () => false).any;
+      for (const [path, timer] of cut)
+        if (sideIsGone.has(path) && !whole.has(path)) timer.hold = undefined;
+    }
+    const probed = held.get('probe') ?? [];
+    if (probed.length > 0) {
+      const since = probed.reduce((last, [, timer]) => Math.max(last, timer.timedOutAt), 0);
+      const isSilent = ({ owner }: ServiceMember) => (sessions.lastHeard(owner) ?? since) < since;
+      const { any } = this.#anticipate(service, isSilent);
+      for (const [path, timer] of probed) if (!any.has(path)) timer.hold = undefined;
+    }
+  }
+
+  readonly #isSilent = ({ owner }: ServiceMember): boolean => this.#deps.sessions.isSilent(owner);
+
+  /**
+   * Applies the rule as if the silent instances had timed out already. `whole` is its result for
+   * the service. `any` adds its result for each side of a split, because a side must not shrink to
+   * one instance either.
+   */
+  #anticipate(service: Service, isSilent: (instance: ServiceMember) => boolean) {
+    const { split } = service;
+    const timedOutAt = this.#deps.stampMs();
+    const heard: ServiceMember[] = [];
+    const suspects: Named[] = [...service.suspects];
+    for (const instance of this.#instances(service.path)) {
+      if (instance.suspect === true) continue;
+      if (isSilent(instance)) suspects.push({ ...instance, timedOutAt });
+      else heard.push(instance);
+      // The common case, decided without reading the whole service.
+      const isDecided = split === undefined && service.minimumHealthy === 0;
+      if (isDecided && heard.at(-1) === instance && isHealthy(instance)) break;
+    }
+    const whole = pathsOf(selectSuspects(heard, suspects, service));
+    if (split === undefined) return { whole, any: whole };
+    const bySide = (['old', 'new'] as const).flatMap((side) => {
+      const isOnSide = (one: Pick<Suspect, 'tags'>) => sideOf(one, split) === side;
+      const policy = { ...service, split: undefined };
+      return selectSuspects(heard.filter(isOnSide), suspects.filter(isOnSide), policy);
+    });
+    return { whole, any: new Set([...whole, ...pathsOf(bySide)]) };
+  }
+
+  /**
+   * The state machine ends a suspect when another instance registers at its address and port. One
+   * that did so between the suspect's last heartbeat and its timeout is found here instead, because
+   * the search covers the whole namespace.
+   */
+  #listUnlessReplaced(root: string, suspects: readonly SuspectInfo[]): void {
+    const { state, sessions } = this.#deps;
+    // Two timeouts, because a new leader restarts the session timers.
+    const since = suspects.reduce(
+      (first, { row }) => Math.min(first, row.time - 2 * row.timeoutMs),
+      Number.POSITIVE_INFINITY,
+    );
+    const claims = state.tree.members.claimsSince(root, since);
+    for (const suspect of suspects) {
+      const { row } = suspect;
+      const silentFrom = this.#timerOf(suspect).timedOutAt - row.timeoutMs / 2;
+      // A second service of the same server went silent together with the suspect.
+      const isSuccessor = ({ owner, claimRevision }: AddressClaim): boolean =>
+        claimRevision > row.claimRevision &&
+        (owner === NO_SESSION || (sessions.lastHeard(owner) ?? 0) > silentFrom);
+      const isReplaced = row.source === 'session' && claims.get(addressKey(row))?.some(isSuccessor);
+      if (isReplaced) this.#propose(suspect, 'end');
+      else if (!suspect.isListed) this.#propose(suspect, 'list');
+    }
+  }
+
+  #propose(suspect: SuspectInfo, action: UpdateSuspect['action']): void {
+    const { path, row } = suspect;
+    const timer = this.#timerOf(suspect);
+    this.#services.get(parentPath(path)!)!.dueAt = 0;
+    if (timer.isPending || this.#budget-- <= 0) return;
+    timer.isPending = true;
+    this.#deps.propose({ kind: 'updateSuspect', path, revision: row.revision, action });
+  }
+
+  #timerOf({ path }: SuspectInfo): Timer {
+    return this.#services.get(parentPath(path)!)!.timers.get(path)!;
+  }
+
+  #instances(service: string): Iterable<ServiceMember> {
+    return this.#deps.state.tree.members.instances(service);
+  }
+
+  #read(path: string): Service {
+    const node = this.#deps.state.tree.get(path);
+    const settings = (node && decodeSettings(node.data)) ?? NO_SETTINGS;
+    return {
+      path,
+      split: splitOf(settings),
+      minimumHealthy: settings.minimumHealthy,
+      suspectTimeoutMs: suspectTimeoutOf(settings.fields),
+      suspects: this.#deps.state.tree.members.suspects(path),
+    };
+  }
+}
+
+function pathsOf(suspects: readonly Named[]): ReadonlySet<string> {
+  return new Set(suspects.map(({ path }) => path));
+}
