@@ -3,7 +3,6 @@ import { describe, expect, it } from 'vitest';
 import { decodeCommand } from '../../../src/codec/command.js';
 import { Rounds } from '../../../src/server/clients/reads.js';
 import { Leading } from '../../../src/server/leader/leading.js';
-import { Losses } from '../../../src/server/leader/losses.js';
 import type { CommandBody } from '../../../src/types/command.js';
 import { asIndex, asTerm, type MemberId, type SessionId } from '../../../src/types/ids.js';
 import type { EntryBatch } from '../../../src/types/log.js';
@@ -39,7 +38,6 @@ class Setting {
       },
       rounds: this.rounds,
       outgoing: { send },
-      losses: new Losses(this.driver),
     };
     this.leading = new Leading(ports, { sessionTickMs: 100, containerIdleMs: 1_000 });
   }
@@ -82,7 +80,7 @@ describe('an end', () => {
     setting.pass(1_900);
     expect(setting.proposed).toEqual([]);
     setting.pass(5_000);
-    const decided = { epoch: 1, lastRevision: 1, term: 1, cause: 'expiry', suspects: 'none' };
+    const decided = { epoch: 1, lastRevision: 1, term: 1, cause: 'expiry', suspects: 'unlisted' };
     expect(setting.proposed).toEqual([{ kind: 'expireSession', session, ...decided }]);
   });
 

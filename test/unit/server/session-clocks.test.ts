@@ -1,7 +1,7 @@
 /** The leader's countdowns (contract 5 and 6): never early, never for ever, and no mass leaving by mistake. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { SessionClocks, type Suspect } from '../../../src/server/leader/countdowns.js';
+import { type DueSession, SessionClocks } from '../../../src/server/leader/countdowns.js';
 import { asRevision, asSessionId } from '../../../src/types/ids.js';
 
 const TICK_MS = 100;
@@ -27,8 +27,8 @@ function withSessions(count: number, options: Options = {}): SessionClocks {
 }
 
 /** Lets time pass in whole ticks and answers everyone who was named on the way. */
-function pass(clocks: SessionClocks, ms: number): Suspect[] {
-  const named: Suspect[] = [];
+function pass(clocks: SessionClocks, ms: number): DueSession[] {
+  const named: DueSession[] = [];
   for (let left = ms; left > 0; left -= TICK_MS) {
     clocks.advance(Math.min(left, TICK_MS));
     named.push(...clocks.due(1_000));
@@ -308,7 +308,7 @@ interface Known {
 class Slow {
   readonly clocks = new SessionClocks(TICK_MS);
   readonly known = new Map<number, Known>();
-  readonly #suspects = new Map<number, Suspect>();
+  readonly #suspects = new Map<number, DueSession>();
   #nowMs = 0;
 
   constructor() {
@@ -360,7 +360,7 @@ class Slow {
     known!.isEnding = true;
   }
 
-  #expectOver({ session }: Suspect): void {
+  #expectOver({ session }: DueSession): void {
     const { heardAtMs, timeoutMs, graceAtMs, graceMs } = this.known.get(session)!;
     const isExpired = this.#nowMs - heardAtMs >= timeoutMs;
     expect(isExpired || this.#nowMs - graceAtMs >= graceMs).toBe(true);

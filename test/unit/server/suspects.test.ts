@@ -1,0 +1,417 @@
+/** The suspect rule (guarantees M1 to M5) on one real member, in virtual time. */
+import { describe, expect, it } from 'vitest';
+import { decodeInstance, encodeInstance, servicePath } from '../../../src/codec/instance.js';
+import { encodeSettings } from '../../../src/codec/settings.js';
+import { wholeSpec } from '../../../src/roll/spec.js';
+import { ANY_VERSION, type CommandBody } from '../../../src/types/command.js';
+import type { SessionId } from '../../../src/types/ids.js';
+import type { InstanceSpec } from '../../../src/types/instance.js';
+import { rootOf } from '../../../src/types/namespace.js';
+import type { TreeNode } from '../../../src/types/node.js';
+import { nameOf } from '../../../src/types/path.js';
+import { NO_SETTINGS, type ServiceSettings } from '../../../src/types/settings.js';
+import { create, register } from '../../support/tree/driver.js';
+import { Solo, type TestClient } from './support.js';
+
+const TIMEOUT_MS = 2_000;
+const STEP_MS = 50;
+const STEPS_PER_HEARTBEAT = 12;
+/** Until a session has expired and the leader has acted on it. */
+const SETTLE_MS = TIMEOUT_MS + 600;
+const NEW = { tags: { version: '8' } };
+
+type Server = TestClient & { readonly session: SessionId; seq: number };
+
+interface StartOptions extends Partial<InstanceSpec> {
+  readonly namespace?: string;
+  readonly graceMs?: number;
+}
+
+/** Servers with one session each. Their heartbeats are staggered, like those of real servers. */
+class Fleet {
+  readonly solo = Solo.led();
+  /** Every distinct list of the service `web`, sampled at each step. */
+  readonly lists = new Set<string>();
+  readonly #connected = new Set<Server>();
+  #step = 0;
+  #sessions = 0;
+
+  /** Registers one instance for each character of `ids`, by default at a port that follows from it. */
+  start(service: string, ids: string, options: StartOptions = {}): Server[] {
+    const { namespace, graceMs = 0, ...fields } = options;
+    return [...ids].map((id) => {
+      const attach = namespace === undefined ? {} : { namespace };
+      const client = this.solo.connectSession(++this.#sessions, graceMs, attach);
+      const server = Object.assign(client, { seq: 0 });
+      const own = wholeSpec({ service, id, address: service, port: id.charCodeAt(0), ...fields });
+      const { address, port } = own;
+      this.write(server, register(service, id, { address, port, data: encodeInstance(own) }));
+      this.#connected.add(server);
+      return server;
+    });
+  }
+
+  write(server: Server, body: CommandBody): void {
+    server.write(body, ++server.seq);
+    this.solo.turn();
+  }
+
+  /** The servers stop sending heartbeats. Their connections stay open. */
+  silence(servers: readonly Server[], forMs = SETTLE_MS): void {
+    for (const server of servers) this.#connected.delete(server);
+    this.pass(forMs);
+  }
+
+  /** Like `kill -9`: the connections close. */
+  kill(servers: readonly Server[]): void {
+    for (const server of servers) server.attachment.close('peerClosed');
+    this.silence(servers);
+  }
+
+  pass(ms: number): void {
+    for (let left = ms; left > 0; left -= STEP_MS) {
+      const number = ++this.#step;
+      for (const server of this.#connected)
+        if ((server.session / 2 + number) % STEPS_PER_HEARTBEAT < 1)
+          server.submit({ type: 'touch', number });
+      this.solo.pass(STEP_MS, STEP_MS);
+      this.lists.add(this.list());
+    }
+  }
+
+  operate(body: CommandBody): void {
+    this.solo.connect().write(body);
+    this.solo.turn();
+  }
+
+  configure(settings: Partial<ServiceSettings>): void {
+    const data = encodeSettings({ ...NO_SETTINGS, ...settings });
+    const author = { who: 'ann', why: '' };
+    this.operate({ kind: 'setSettings', service: 'web', data, version: ANY_VERSION, ...author });
+  }
+
+  split(weight: number): void {
+    const fields = { 'split.tag': 'version=8', 'split.weight': `${weight}`, 'split.seed': 's' };
+    this.configure({ fields });
+  }
+
+  /** The ids of the instances in state UP, with a question mark after each suspect. */
+  list(service = 'web'): string {
+    return this.nodes(servicePath(service))
+      .map((node) => ({ id: nameOf(node.path), instance: decodeInstance(node)! }))
+      .filter(({ instance }) => instance.state === 'UP')
+      .map(({ id, instance }) => (instance.suspect ? `${id}?` : id))
+      .join('');
+  }
+
+  /** The sizes of the lists that were sampled since the last call. */
+  takeSizes(): number[] {
+    const sizes = new Set([...this.lists].map((list) => list.replaceAll('?', '').length));
+    this.lists.clear();
+    return [...sizes];
+  }
+
+  nodes(path: string): readonly TreeNode[] {
+    const all = { limit: 1_000, bytesMax: 1_000_000, withData: true };
+    return this.solo.core.tree.children(path, all)?.nodes ?? [];
+  }
+}
+
+describe('instances that time out', () => {
+  it.each([
+    { ids: 'abcdef', silent: 3, list: 'def' },
+    { ids: 'abcdefghij', silent: 9, list: 'j' },
+    { ids: 'a', silent: 1, list: '' },
+    { ids: 'ab', silent: 2, list: '' },
+    { ids: 'abc', silent: 3, list: 'a?b?c?' },
+  ])('leave $list when $silent of $ids do', ({ ids, silent, list }) => {
+    const fleet = new Fleet();
+    fleet.silence(fleet.start('web', ids).slice(0, silent));
+    expect(fleet.list()).toBe(list);
+  });
+
+  it('are never listed as suspects beside an instance that sends heartbeats', () => {
+    const fleet = new Fleet();
+    fleet.silence(fleet.start('web', 'abcdefghij').slice(1));
+    expect([...fleet.lists].filter((list) => list.includes('?'))).toEqual([]);
+  });
+
+  it('are served once the last healthy instance is gone', () => {
+    const fleet = new Fleet();
+    const servers = fleet.start('web', 'abcd');
+    fleet.silence(servers.slice(0, 3));
+    fleet.kill(servers.slice(3));
+    expect(fleet.list()).toBe('a?b?c?');
+  });
+
+  it('are not served when more than a minute lies between the first and the third', () => {
+    const fleet = new Fleet();
+    const servers = fleet.start('web', 'abc');
+    fleet.silence(servers.slice(0, 1), 65_000);
+    fleet.silence(servers.slice(1));
+    expect(fleet.list()).toBe('');
+  });
+
+  it('are served without one that timed out long before them', () => {
+    const fleet = new Fleet();
+    const servers = fleet.start('web', 'abcd');
+    fleet.silence(servers.slice(0, 1), 65_000);
+    fleet.silence(servers.slice(1));
+    expect(fleet.list()).toBe('b?c?d?');
+  });
+
+  it('are counted neither across services nor across namespaces', () => {
+    const fleet = new Fleet();
+    fleet.operate({ kind: 'createNamespace', name: 'staging', who: 'ann', why: '' });
+    const staging = fleet.start('web', 'abcdef', { namespace: 'staging' });
+    fleet.silence([...fleet.start('web', 'ab'), ...fleet.start('api', 'a'), ...staging]);
+    const lists = ['web', 'api', `${rootOf('staging')}/web`].map((name) => fleet.list(name));
+    expect(lists).toEqual(['', '', 'a?b?c?d?e?f?']);
+  });
+
+  it('count once however often the same id times out', () => {
+    const fleet = new Fleet();
+    for (let i = 0; i < 4; i++) fleet.silence(fleet.start('web', 'x'));
+    expect(fleet.list()).toBe('');
+  });
+
+  it('are not served beside a static instance', () => {
+    const fleet = new Fleet();
+    fleet.operate(register('web', 'a', { isStatic: true }));
+    fleet.silence(fleet.start('web', 'xyz'));
+    expect(fleet.list()).toBe('a');
+  });
+
+  it('lose their locks on time', () => {
+    const fleet = new Fleet();
+    fleet.operate(create('/lock'));
+    const servers = fleet.start('web', 'abc');
+    fleet.write(servers[0]!, create('/lock/a', { nodeKind: 'ephemeral' }));
+    fleet.silence(servers);
+    expect([fleet.nodes('/lock'), fleet.list()]).toEqual([[], 'a?b?c?']);
+  });
+
+  it('are believed when the suspect timeout is 0', () => {
+    const fleet = new Fleet();
+    fleet.configure({ minimumHealthy: 100, fields: { suspectTimeoutMs: '0' } });
+    fleet.silence(fleet.start('web', 'abc'));
+    expect([...fleet.lists].join()).not.toContain('?');
+    expect(fleet.list()).toBe('');
+  });
+});
+
+describe('instances that leave without a timeout', () => {
+  it.each([0, 500, TIMEOUT_MS])(
+    'are no suspects after a close, with a grace of %i ms',
+    (graceMs) => {
+      const fleet = new Fleet();
+      fleet.kill(fleet.start('web', 'abcd', { graceMs }));
+      expect(fleet.list()).toBe('');
+      expect(fleet.solo.core.tree.members.hasSuspects).toBe(false);
+    },
+  );
+
+  it.each([0, 500])('are suspects after a mass disconnect, with a grace of %i ms', (graceMs) => {
+    const fleet = new Fleet();
+    fleet.kill(fleet.start('web', 'abcdefghijklmnopqrstuvwx', { graceMs }));
+    expect(fleet.list().replaceAll(/\w/g, '')).toHaveLength(24);
+  });
+
+  it('are no suspects when their sessions are closed or revoked', () => {
+    const fleet = new Fleet();
+    const servers = fleet.start('web', 'abcdef');
+    for (const server of servers.slice(0, 3)) fleet.write(server, { kind: 'closeSession' });
+    for (const { session } of servers.slice(3))
+      fleet.operate({ kind: 'revokeSession', session, who: 'ann', why: '' });
+    fleet.silence(servers);
+    expect(fleet.list()).toBe('');
+  });
+});
+
+describe('a partition', () => {
+  const IDS = 'abcdefghijkl';
+
+  it('never shrinks the list while the instances time out one after another', () => {
+    const fleet = new Fleet();
+    const servers = fleet.start('web', IDS);
+    fleet.pass(1_000);
+    fleet.silence(servers, 10_000);
+    expect(fleet.lists.size).toBeGreaterThan(3);
+    expect(fleet.takeSizes()).toEqual([IDS.length]);
+  });
+
+  it('never shrinks the list while the instances come back one after another', () => {
+    const fleet = new Fleet();
+    fleet.silence(fleet.start('web', IDS), 10_000);
+    fleet.takeSizes();
+    for (const id of IDS) {
+      fleet.start('web', id);
+      fleet.pass(150);
+    }
+    expect(fleet.takeSizes()).toEqual([IDS.length]);
+    fleet.pass(2_000);
+    expect(fleet.list()).toBe(IDS);
+    expect([...fleet.solo.core.tree.keepers()]).toEqual([]);
+  });
+
+  it('serves those that stay away for one more timeout, however many others come back', () => {
+    const fleet = new Fleet();
+    fleet.silence(fleet.start('web', 'abcde'), 10_000);
+    fleet.start('web', 'a');
+    fleet.pass(TIMEOUT_MS - 200);
+    fleet.start('web', 'b');
+    expect(fleet.list()).toBe('abc?d?e?');
+    fleet.pass(500);
+    expect(fleet.list()).toBe('ab');
+  });
+
+  it('stops serving suspects at once when a new instance registers', () => {
+    const fleet = new Fleet();
+    fleet.silence(fleet.start('web', 'abc'));
+    fleet.start('web', 'x');
+    fleet.pass(200);
+    expect(fleet.list()).toBe('x');
+  });
+});
+
+describe('the protection threshold', () => {
+  it.each([
+    { ids: 'abcdefghij', silent: 5, list: 'fghij' },
+    { ids: 'abcdefghij', silent: 6, list: 'a?b?c?d?e?f?ghij' },
+    { ids: 'a', silent: 1, list: 'a?' },
+  ])('of 50 leaves $list when $silent of $ids time out', ({ ids, silent, list }) => {
+    const fleet = new Fleet();
+    fleet.configure({ minimumHealthy: 50 });
+    const servers = fleet.start('web', ids);
+    fleet.pass(1_000);
+    fleet.silence(servers.slice(0, silent), 10_000);
+    expect(fleet.list()).toBe(list);
+    if (list.includes('?')) expect(fleet.takeSizes()).toEqual([ids.length]);
+  });
+
+  it('applies to earlier timeouts as soon as it is set', () => {
+    const fleet = new Fleet();
+    fleet.silence(fleet.start('web', 'abc').slice(0, 2));
+    fleet.configure({ minimumHealthy: 50 });
+    fleet.pass(200);
+    expect(fleet.list()).toBe('a?b?c');
+  });
+
+  it('never serves a drained or failed suspect, and serves one whose drain is lifted', () => {
+    const fleet = new Fleet();
+    fleet.configure({ minimumHealthy: 100 });
+    const servers = [...fleet.start('web', 'ab'), ...fleet.start('web', 'c', { state: 'DOWN' })];
+    const override = { service: 'web', id: 'a', who: 'ann', reason: '', until: 0 };
+    fleet.operate({ kind: 'setOverride', action: 'drain', ...override });
+    fleet.silence(servers);
+    expect(fleet.list()).toBe('b?');
+    fleet.operate({ kind: 'setOverride', action: 'lift', ...override });
+    fleet.pass(1_200);
+    expect(fleet.list()).toBe('a?b?');
+  });
+});
+
+describe('under a split', () => {
+  it.each([
+    { weight: 100, silent: 'xyz', list: 'abc' },
+    { weight: 5, silent: 'xyz', list: 'abc' },
+    { weight: 5, silent: 'abc', list: 'xyz' },
+    { weight: 0, silent: 'abc', list: 'a?b?c?xyz' },
+    { weight: 0, silent: 'abcxyz', list: 'a?b?c?' },
+    { weight: 5, silent: 'abcxyz', list: 'a?b?c?x?y?z?' },
+    { weight: 100, silent: 'abcxyz', list: 'x?y?z?' },
+  ])('at $weight, timeouts of $silent leave $list', ({ weight, silent, list }) => {
+    const fleet = new Fleet();
+    fleet.split(weight);
+    const servers = [...fleet.start('web', 'abc'), ...fleet.start('web', 'xyz', NEW)];
+    fleet.pass(1_000);
+    fleet.silence(servers.filter((_, i) => silent.includes('abcxyz'[i]!)));
+    expect(fleet.list()).toBe(list);
+  });
+
+  it('at 100, the new version stays listed when an old instance comes back first', () => {
+    const fleet = new Fleet();
+    fleet.split(100);
+    const servers = [...fleet.start('web', 'abc'), ...fleet.start('web', 'xyz', NEW)];
+    fleet.silence(servers, 10_000);
+    fleet.start('web', 'a');
+    fleet.pass(1_000);
+    expect(fleet.list()).toBe('ax?y?z?');
+  });
+});
+
+describe('a registration at the address and port of a suspect', () => {
+  it.each([
+    ['after the timeout', SETTLE_MS],
+    ['before the timeout', 300],
+  ])('ends the suspect when another service makes it %s', (_, afterMs) => {
+    const fleet = new Fleet();
+    fleet.silence(fleet.start('web', 'abc'), afterMs);
+    fleet.start('billing', 'abc', { address: 'web' });
+    fleet.pass(SETTLE_MS);
+    expect(fleet.list()).toBe('');
+  });
+
+  it('does not end it when both services were cut off together', () => {
+    const fleet = new Fleet();
+    const servers = [
+      ...fleet.start('web', 'abc'),
+      ...fleet.start('api', 'abc', { address: 'web' }),
+    ];
+    fleet.pass(1_000);
+    fleet.silence(servers);
+    expect([fleet.list(), fleet.list('api')]).toEqual(['a?b?c?', 'a?b?c?']);
+  });
+});
+
+describe('probes that get no response', () => {
+  const timeOut = (fleet: Fleet, server: Server, id: string) =>
+    fleet.write(server, { kind: 'reportTimeout', service: 'web', id, timeoutMs: TIMEOUT_MS });
+
+  it('take an instance out as soon as another one has answered', () => {
+    const fleet = new Fleet();
+    timeOut(fleet, fleet.start('web', 'abc')[0]!, 'a');
+    fleet.pass(800);
+    expect(fleet.list()).toBe('bc');
+    expect(fleet.nodes(servicePath('web')).map(decodeInstance)[0]!.state).toBe('DOWN');
+  });
+
+  it('never shrink the list when all instances are cut off', () => {
+    const fleet = new Fleet();
+    const servers = fleet.start('web', 'abc');
+    fleet.silence(servers, 200);
+    for (const [i, server] of servers.entries()) {
+      timeOut(fleet, server, 'abc'[i]!);
+      fleet.pass(400);
+    }
+    expect([fleet.list(), fleet.takeSizes()]).toEqual(['a?b?c?', [3]]);
+  });
+});
+
+describe('a suspect', () => {
+  it('ends when an operator drops the suspects of its service, listed or not', () => {
+    const fleet = new Fleet();
+    const servers = fleet.start('web', 'abcd');
+    fleet.silence(servers.slice(0, 3));
+    const author = { who: 'ann', why: 'rack 7 is off' };
+    fleet.operate({ kind: 'dropSuspects', service: 'web', ...author });
+    fleet.kill(servers.slice(3));
+    expect(fleet.list()).toBe('');
+    const { entries } = fleet.solo.core.tree.audit({ before: 0 as never, limit: 9 });
+    expect(entries).toMatchObject([author]);
+  });
+
+  it.each([
+    [{}, 300_000],
+    [{ suspectTimeoutMs: '20000' }, 20_000],
+  ])('with the settings %j ends after %i ms, as expired', (fields, ms) => {
+    const fleet = new Fleet();
+    fleet.configure({ fields });
+    fleet.silence(fleet.start('web', 'abc'), ms);
+    expect(fleet.list()).toBe('a?b?c?');
+    fleet.pass(TIMEOUT_MS + 1_500);
+    const { tree } = fleet.solo.core;
+    expect([fleet.list(), tree.members.hasSuspects, tree.sessionCount]).toEqual(['', false, 0]);
+    expect(tree.departures('web', 'a').at(-1)!.reason).toBe('expired');
+  });
+});
