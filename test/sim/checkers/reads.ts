@@ -120,6 +120,7 @@ const EMPTY: Omit<ModelState, 'versions'> = {
   ephemerals: new Map(),
   overrides: new Map(),
   quotas: new Map(),
+  suspects: new Map(),
   isClosed: false,
 };
 

@@ -145,6 +145,7 @@ export function setOverride(body: SetOverride, work: Work): Outcome {
   if (action !== 'lift')
     overrides.set(path, { action, who, reason, until, revision: asRevision(work.at.revision) });
   else if (!overrides.delete(path)) return { type: 'done' };
+  if (action === 'deregister') work.removeSuspect(path);
   return shown(path, action === 'deregister', work);
 }
 

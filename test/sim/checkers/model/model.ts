@@ -14,6 +14,7 @@ import * as catalog from './catalog.js';
 import { nodeDifference } from './equal.js';
 import * as nodes from './operations.js';
 import * as sessions from './sessions.js';
+import * as suspects from './suspects.js';
 import { Versions } from './versions.js';
 import { type ModelState, own, refused, Work, type WorkAt } from './work.js';
 
@@ -42,6 +43,7 @@ export class Model {
       ephemerals: new Map(),
       overrides: new Map(),
       quotas: new Map(),
+      suspects: new Map(),
       isClosed: false,
     };
     for (const node of base.length === 0 ? [root()] : base) this.#load(node, from);
@@ -73,8 +75,9 @@ export class Model {
   decide(body: CommandBody, at: WorkAt, believed?: Outcome): Decided {
     const work = new Work(this.state, at);
     const decided = this.#isBelieved(body, believed) ? believed! : this.#body(body, work, believed);
-    if (!('work' in decided)) return done(decided, work);
-    return done(decided.outcome, decided.work);
+    const result = 'work' in decided ? decided : { outcome: decided, work };
+    if (body.kind !== 'updateSuspect') suspects.endObsolete(result.work);
+    return done(result.outcome, result.work);
   }
 
   #isBelieved(body: CommandBody, believed: Outcome | undefined): boolean {
@@ -158,10 +161,12 @@ export class Model {
         return sessions.detach(body, work, known);
       case 'expireSession':
         return sessions.expire(body, work, known);
-      case 'recallInstance':
-        return sessions.recall(body, work, known);
+      case 'updateSuspect':
+        return suspects.update(body, work);
+      case 'reportTimeout':
+        return suspects.reportTimeout(body, work);
       case 'dropSuspects':
-        return sessions.dropSuspects(body, work, known);
+        return suspects.drop(body, work);
       case 'revokeSession':
         if (!known.has(body.session)) return refused('SESSION_EXPIRED');
         return { type: 'removed', nodes: sessions.end(body.session, 'revoke', work) };
@@ -180,7 +185,7 @@ export class Model {
 
   #absorbOne(event: TreeEvent, revision: number): string | undefined {
     const { versions, ephemerals, overrides } = this.state;
-    const { path, type, data, stat, override } = event;
+    const { path, type, cause, data, stat, override } = event;
     const known = versions.get(path);
     const parent = parentPath(path);
     if ((known === undefined) !== (type === 'created'))
@@ -192,10 +197,13 @@ export class Model {
     versions.put(path, revision, type === 'deleted' ? undefined : node);
     if (type !== 'deleted') own(ephemerals, node);
     if (type === 'created' || type === 'deleted') this.#family(parent!, type, revision);
+    else if (known!.stat.owner !== stat.owner && (cause === 'loss' || cause === 'reclaim'))
+      this.#family(parent!, 'changed', revision);
+    suspects.absorb(event, this.state);
     return differenceOf(event, known);
   }
 
-  #family(path: string, type: 'created' | 'deleted', revision: number): void {
+  #family(path: string, type: 'created' | 'deleted' | 'changed', revision: number): void {
     const parent = this.state.versions.get(path);
     if (parent === undefined) return;
     const isMore = type === 'created';
@@ -203,7 +211,7 @@ export class Model {
       ...parent.stat,
       childrenRevision: asRevision(revision),
       createCount: parent.stat.createCount + (isMore ? 1 : 0),
-      childCount: parent.stat.childCount + (isMore ? 1 : -1),
+      childCount: parent.stat.childCount + { created: 1, deleted: -1, changed: 0 }[type],
     };
     this.state.versions.put(path, revision, { ...parent, stat });
   }
@@ -247,7 +255,7 @@ function differenceOf(event: TreeEvent, known: TreeNode | undefined): string | u
   if (type !== 'changed')
     return nodeDifference(bare(event), bare({ ...known, stat: { ...known.stat, aclVersion } }));
   const { owner, kind, incarnation, modifyTime } = stat;
-  const isPassed = event.cause === 'takeover' || event.cause === 'loss';
+  const isPassed = ['takeover', 'reclaim', 'loss'].includes(event.cause);
   const claim = isPassed ? { owner, kind, incarnation } : {};
   const version = known.stat.version + 1;
   const next = { version, modifyRevision: revision, modifyTime, dataLength: data.length };

@@ -41,7 +41,7 @@ function create(body: Create, work: Work): Created | Refused {
   const number = `${parent.stat.createCount}`.padStart(10, '0');
   const path = body.sequential ? `${body.path}${number}` : body.path;
   const held = work.get(path);
-  const isClaim = body.nodeKind === 'ephemeral' && work.at.session !== 0 && isSuspect(held);
+  const isClaim = held !== undefined && replacesSuspect(body, held, work);
   if (held !== undefined && !isClaim) return refused('NODE_EXISTS');
   if (parent.stat.kind === 'ephemeral') return refused('NO_CHILDREN_FOR_EPHEMERALS');
   const isEphemeral = body.nodeKind === 'ephemeral';
@@ -56,9 +56,11 @@ function create(body: Create, work: Work): Created | Refused {
   return { type: 'created', path, stat };
 }
 
-/** Nobody has heard of its server since too many fell silent at once: whoever makes the node anew claims its place. */
-function isSuspect(node: TreeNode | undefined): boolean {
-  return node !== undefined && decodeInstance(node)?.suspect === true;
+/** Any create replaces a suspect whose session timed out. A restored one needs an ephemeral node. */
+function replacesSuspect({ nodeKind }: Create, held: TreeNode, work: Work): boolean {
+  if (work.suspects.get(held.path)?.source === 'session') return true;
+  const isRestored = decodeInstance(held)?.restored === true;
+  return isRestored && nodeKind === 'ephemeral' && work.at.session !== 0;
 }
 
 function set({ path, data, version }: SetData, work: Work): DataSet | Refused {

@@ -1,20 +1,17 @@
 /** The life of sessions as the contract has it, and whether a request is the next of its session. */
 
-import { isInstancePath, suspectData } from '../../../../src/codec/instance.js';
 import type {
   AttachSession,
   DetachSession,
-  DropSuspects,
   ExpireSession,
   OpenSession,
-  RecallInstance,
 } from '../../../../src/types/command.js';
 import type { Cause } from '../../../../src/types/event.js';
 import { asSessionId } from '../../../../src/types/ids.js';
-import { KEPT_SESSION_MS } from '../../../../src/types/limits.js';
 import type { Outcome } from '../../../../src/types/outcome.js';
-import { comparePaths, parentPath } from '../../../../src/types/path.js';
+import { comparePaths } from '../../../../src/types/path.js';
 import type { AppliedEntry } from '../history.js';
+import * as suspects from './suspects.js';
 import { type ModelSession, refused, type Work } from './work.js';
 
 const DONE: Outcome = { type: 'done' };
@@ -63,62 +60,24 @@ export function expire(body: ExpireSession, work: Work, sessions: Sessions): Out
   if (known.lastRevision > body.lastRevision) return DONE;
   if (body.cause === 'grace' && !known.isDetached) return DONE;
   const cause = known.isKeeper && body.cause === 'expiry' ? 'loss' : body.cause;
-  const isKept = body.keepsInstances && !known.isKeeper;
-  const kept = isKept ? instancesOf(body.session, work) : [];
-  end(body.session, cause, work, new Set(kept.map(({ node }) => node.path)));
-  // They pass to a session that nobody speaks for.
-  if (kept.length > 0) addKeeper(work, sessions);
-  for (const { node, said } of kept) work.pass(node, said, work.at.revision);
+  const hasTimedOut = body.suspects !== 'none' && !known.isKeeper;
+  const begun = hasTimedOut ? beginSuspects(body.session, work) : [];
+  const listed = body.suspects === 'listed' ? begun : [];
+  end(body.session, cause, work, new Set(listed.map(({ node }) => node.path)));
+  if (listed.length === 0) return DONE;
+  const placeholder = suspects.addPlaceholder(work);
+  for (const { node, data } of listed) work.pass(node, data, placeholder);
   return DONE;
 }
 
-/** What stays of a session, as suspects. */
-function instancesOf(session: number, work: Work) {
+/** Returns the nodes of a session that became suspects, with their data as listed ones. */
+function beginSuspects(session: number, work: Work) {
   const paths = [...(work.state.ephemerals.get(session) ?? [])].sort(comparePaths);
   return paths.flatMap((path) => {
     const node = work.get(path)!;
-    const said = isInstancePath(path) ? suspectData(node.data) : undefined;
-    return said === undefined ? [] : [{ node, said }];
+    const data = suspects.begin(node, 'session', work);
+    return data === undefined ? [] : [{ node, data }];
   });
-}
-
-function addKeeper({ at: { revision } }: Work, sessions: Sessions): void {
-  const nobody = { secret: '', timeoutMs: KEPT_SESSION_MS, graceMs: 0, isKeeper: true } as const;
-  const blank = { epoch: 1, isDetached: true, lastSeq: 0, lastRevision: revision };
-  sessions.set(revision, { ...nobody, ...blank, results: new Map() });
-}
-
-export function recall(body: RecallInstance, work: Work, sessions: Sessions): Outcome {
-  const { path, data, identities: _ } = body;
-  const service = work.get(parentPath(path)!);
-  const said = suspectData(data);
-  const isTaken = work.get(path) !== undefined || said === undefined;
-  if (service === undefined || service.stat.kind === 'ephemeral' || isTaken) return DONE;
-  const override = work.state.overrides.get(path);
-  const isRefused =
-    override?.action === 'deregister' && (override.until === 0 || override.until > work.at.time);
-  if (isRefused || work.overQuota([path], said.length, true) !== undefined) return DONE;
-  addKeeper(work, sessions);
-  const owner = work.at.revision;
-  work.create(path, said, {
-    kind: 'ephemeral',
-    ttlMs: 0,
-    owner,
-    incarnation: owner,
-    cause: 'loss',
-  });
-  return DONE;
-}
-
-export function dropSuspects({ service }: DropSuspects, work: Work, sessions: Sessions): Outcome {
-  const path = `/services/${service}`;
-  if (work.get(path) === undefined) return refused('NO_NODE');
-  const suspects = work
-    .within(path)
-    .filter(({ stat }) => sessions.get(stat.owner)?.isKeeper)
-    .sort((a, b) => comparePaths(a.path, b.path));
-  for (const node of suspects) work.delete(node, 'operator');
-  return { type: 'removed', nodes: suspects.length };
 }
 
 const NONE: ReadonlySet<string> = new Set();

@@ -22,6 +22,14 @@ export interface ModelSession {
   readonly isKeeper?: true;
 }
 
+export interface ModelSuspect {
+  readonly path: string;
+  readonly source: 'session' | 'probe';
+  /** Of its timeout. */
+  readonly revision: number;
+  readonly data: Uint8Array;
+}
+
 export interface ModelState {
   readonly versions: Pick<Versions, 'get' | 'put' | 'live'>;
   /** undefined: they cannot be seen, and whoever asks has one. */
@@ -30,6 +38,8 @@ export interface ModelState {
   readonly ephemerals: Map<number, Set<string>>;
   readonly overrides: Map<string, Override>;
   readonly quotas: Map<string, QuotaLimits>;
+  /** By path. It is replaced, never changed. */
+  suspects: ReadonlyMap<string, ModelSuspect>;
   /** Some access list is not open: then a denial is believed. */
   isClosed: boolean;
 }
@@ -54,10 +64,25 @@ export class Work {
   readonly #changed = new Map<string, TreeNode | undefined>();
   readonly #events: TreeEvent[] = [];
   #creates = 0;
+  #suspects: ModelState['suspects'];
 
   constructor(state: ModelState, at: WorkAt) {
     this.state = state;
     this.at = at;
+    this.#suspects = state.suspects;
+  }
+
+  get suspects(): ModelState['suspects'] {
+    return this.#suspects;
+  }
+
+  setSuspect(suspect: ModelSuspect): void {
+    this.#suspects = new Map(this.#suspects).set(suspect.path, suspect);
+  }
+
+  removeSuspect(path: string): void {
+    if (this.#suspects.has(path))
+      this.#suspects = new Map([...this.#suspects].filter(([other]) => other !== path));
   }
 
   get events(): readonly TreeEvent[] {
@@ -101,13 +126,17 @@ export class Work {
 
   /** To another session, as a suspect. */
   pass(node: TreeNode, data: Uint8Array, owner: number): void {
+    this.#touchParent(node);
     this.#show('changed', this.#written(node, data, { owner: asSessionId(owner) }), 'loss');
   }
 
   takeOver(node: TreeNode, data: Uint8Array, owner: number): NodeStat {
+    const isReclaimed = this.#suspects.get(node.path)?.source === 'session';
+    if (isReclaimed) this.#touchParent(node);
     const kind = owner === 0 ? 'persistent' : 'ephemeral';
     const claim = { kind, owner: asSessionId(owner), incarnation: asRevision(this.at.revision) };
-    return this.#show('changed', this.#written(node, data, claim as Partial<NodeStat>), 'takeover');
+    const written = this.#written(node, data, claim as Partial<NodeStat>);
+    return this.#show('changed', written, isReclaimed ? 'reclaim' : 'takeover');
   }
 
   /** Of data and events nothing changes. */
@@ -162,6 +191,7 @@ export class Work {
 
   commit(): void {
     const { versions, ephemerals } = this.state;
+    this.state.suspects = this.#suspects;
     for (const [path, node] of this.#changed) {
       const owner = versions.get(path)?.stat.owner ?? 0;
       if (owner !== 0) ephemerals.get(owner)?.delete(path);
@@ -185,6 +215,13 @@ export class Work {
       dataLength: data.length,
     };
     return { ...node, data, stat };
+  }
+
+  /** For ZooKeeper's clients, which do not see suspects, a child has come or gone. */
+  #touchParent({ path }: TreeNode): void {
+    const parent = this.get(parentPath(path)!)!;
+    const stat = { ...parent.stat, childrenRevision: asRevision(this.at.revision) };
+    this.#changed.set(parent.path, { ...parent, stat });
   }
 
   #family(parent: TreeNode, created: 0 | 1): void {

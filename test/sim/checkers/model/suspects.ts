@@ -1,0 +1,144 @@
+/** The model of the suspect table: how suspects begin, are listed and unlisted, and end. */
+import { suspectTimeoutOf } from '../../../../src/codec/balancing-fields.js';
+import {
+  decodePlace,
+  decodeSpec,
+  isInstancePath,
+  suspectData,
+} from '../../../../src/codec/instance.js';
+import { decodeSettings } from '../../../../src/codec/settings.js';
+import type { DropSuspects, ReportTimeout, UpdateSuspect } from '../../../../src/types/command.js';
+import type { TreeEvent } from '../../../../src/types/event.js';
+import { SUSPECT_TIMEOUT_MS_MAX } from '../../../../src/types/limits.js';
+import type { TreeNode } from '../../../../src/types/node.js';
+import type { Outcome } from '../../../../src/types/outcome.js';
+import { comparePaths, parentPath } from '../../../../src/types/path.js';
+import { type ModelState, type ModelSuspect, refused, type Work } from './work.js';
+
+const DONE: Outcome = { type: 'done' };
+const decoder = new TextDecoder();
+
+/** What timed out, if the data is that of a listed suspect. */
+export function listedSource(data: Uint8Array): ModelSuspect['source'] | undefined {
+  if (decodePlace(data) === undefined) return undefined;
+  const { suspect } = JSON.parse(decoder.decode(data));
+  return suspect === 'session' || suspect === 'probe' ? suspect : undefined;
+}
+
+/** Returns the node's data as a listed suspect, or undefined if it does not become one. */
+export function begin(
+  { path, data }: TreeNode,
+  source: ModelSuspect['source'],
+  work: Work,
+): Uint8Array | undefined {
+  if (!isInstancePath(path)) return undefined;
+  const fields = decodeSettings(work.get(parentPath(path)!)!.data)?.fields ?? {};
+  const marked = suspectTimeoutOf(fields) === 0 ? undefined : suspectData(data, { source });
+  if (marked !== undefined) work.setSuspect({ path, source, revision: work.at.revision, data });
+  return marked;
+}
+
+/** Opens the session that owns listed suspects. Its id is the current revision. */
+export function addPlaceholder({ at: { revision }, state }: Work): number {
+  const terms = { secret: '', timeoutMs: SUSPECT_TIMEOUT_MS_MAX, graceMs: 0 };
+  const blank = { epoch: 1, isDetached: true, lastSeq: 0, lastRevision: revision };
+  state.sessions!.set(revision, { ...terms, ...blank, isKeeper: true, results: new Map() });
+  return revision;
+}
+
+export function reportTimeout({ service, id }: ReportTimeout, work: Work): Outcome {
+  const node = work.get(`/services/${service}/${id}`);
+  if (node === undefined) return refused('NO_NODE');
+  if (work.at.session === 0 || node.stat.owner !== work.at.session) return refused('DENIED');
+  const instance = decodeSpec(service, id, node.data);
+  if (instance?.state !== 'UP' || instance.suspect === true) return DONE;
+  const data = begin(node, 'probe', work) ?? suspectData(node.data, { state: 'DOWN' });
+  if (data !== undefined) work.set(node, data, 'loss');
+  return DONE;
+}
+
+export function update({ path, revision, action }: UpdateSuspect, work: Work): Outcome {
+  const suspect = work.suspects.get(path);
+  if (suspect?.revision !== revision) return DONE;
+  if (action === 'unlist') unlist(suspect, work);
+  else if (action === 'end' || !list(suspect, work)) end(suspect, work);
+  return DONE;
+}
+
+function list({ path, source, data }: ModelSuspect, work: Work): boolean {
+  const marked = suspectData(data, { source })!;
+  const node = work.get(path);
+  if (node !== undefined && source === 'probe') work.set(node, marked, 'loss');
+  if (node !== undefined) return true;
+  const service = work.get(parentPath(path)!);
+  if (service === undefined || service.stat.kind === 'ephemeral') return false;
+  const override = work.state.overrides.get(path);
+  const isRefused =
+    override?.action === 'deregister' && (override.until === 0 || override.until > work.at.time);
+  if (isRefused || work.overQuota([path], marked.length, true) !== undefined) return false;
+  const owner = addPlaceholder(work);
+  const made = { kind: 'ephemeral', ttlMs: 0, owner, incarnation: owner, cause: 'loss' } as const;
+  work.create(path, marked, made);
+  return true;
+}
+
+function unlist({ path, source, data }: ModelSuspect, work: Work): void {
+  const node = work.get(path);
+  if (node === undefined) return;
+  if (source === 'session') work.delete(node, 'loss');
+  else if (listedSource(node.data)) work.set(node, suspectData(data, { state: 'DOWN' })!, 'loss');
+}
+
+function end(suspect: ModelSuspect, work: Work): void {
+  unlist(suspect, work);
+  work.removeSuspect(suspect.path);
+}
+
+export function drop({ service }: DropSuspects, work: Work): Outcome {
+  const path = `/services/${service}`;
+  const suspects = select(work, (suspect) => parentPath(suspect.path) === path);
+  if (work.get(path) === undefined && suspects.length === 0) return refused('NO_NODE');
+  for (const suspect of suspects) {
+    const node = work.get(suspect.path);
+    if (node !== undefined && suspect.source === 'session') work.delete(node, 'operator');
+  }
+  for (const suspect of suspects) end(suspect, work);
+  return { type: 'removed', nodes: suspects.length };
+}
+
+/** Ends the suspects whose node, service or address the entry has given to something else. */
+export function endObsolete(work: Work): void {
+  if (work.suspects.size === 0) return;
+  for (const { type, path, cause, data, stat } of [...work.events]) {
+    if (type === 'overridden') continue;
+    if (type === 'deleted' && cause !== 'reap' && parentPath(path) === '/services')
+      for (const suspect of select(work, (one) => parentPath(one.path) === path))
+        work.removeSuspect(suspect.path);
+    if (!isInstancePath(path) || work.suspects.get(path)?.revision === work.at.revision) continue;
+    if (type !== 'deleted' && work.state.sessions?.get(stat.owner)?.isKeeper) continue;
+    work.removeSuspect(path);
+    if (type === 'deleted' || cause === 'loss') continue;
+    const address = addressOf(data);
+    for (const suspect of select(work, (one) => addressOf(one.data) === address))
+      end(suspect, work);
+  }
+}
+
+/** Where entries cannot be seen, events show the listed suspects. Only their end has events. */
+export function absorb({ type, path, data, revision }: TreeEvent, state: ModelState): void {
+  if (!isInstancePath(path)) return;
+  const source = type === 'deleted' ? undefined : listedSource(data);
+  const suspects = new Map(state.suspects);
+  if (source === undefined) suspects.delete(path);
+  else suspects.set(path, { path, source, revision, data });
+  state.suspects = suspects;
+}
+
+function select(work: Work, matches: (suspect: ModelSuspect) => boolean): ModelSuspect[] {
+  return [...work.suspects.values()].filter(matches).sort((a, b) => comparePaths(a.path, b.path));
+}
+
+function addressOf(data: Uint8Array): string | undefined {
+  const place = decodePlace(data);
+  return place && `${place.address} ${place.port}`;
+}
