@@ -155,11 +155,16 @@ const anyUpkeepBody: fc.Arbitrary<CommandBody> = fc.oneof(
   fc.record({ kind: fc.constant('revokeSession' as const), session, who: text, why: text }),
   fc.record({ kind: fc.constant('dropSuspects' as const), service: anyName, who: text, why: text }),
   fc.record({
-    kind: fc.constant('recallInstance' as const),
+    kind: fc.constant('updateSuspect' as const),
     path: anyPath,
-    data: anyData,
-    acl: anyAcl,
-    identities: fc.array(text, { maxLength: 4 }),
+    revision,
+    action: fc.constantFrom('list', 'unlist', 'end' as const),
+  }),
+  fc.record({
+    kind: fc.constant('reportTimeout' as const),
+    service: anyName,
+    id: anyName,
+    timeoutMs: fc.integer({ min: 2000, max: 600_000 }),
   }),
 );
 
@@ -224,7 +229,7 @@ export const anyBody: fc.Arbitrary<CommandBody> = fc.oneof(
     lastRevision: revision,
     term: count.map(asTerm),
     cause: fc.constantFrom('expiry', 'grace' as const),
-    keepsInstances: fc.boolean(),
+    suspects: fc.constantFrom('none', 'listed', 'unlisted' as const),
   }),
   anyInstanceBody,
   anyUpkeepBody,

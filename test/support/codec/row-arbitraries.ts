@@ -131,6 +131,18 @@ export const anyRow: fc.Arbitrary<StateRow> = fc.oneof(
     why: fc.string(),
   }),
   fc.record({
+    table: fc.constant('suspect' as const),
+    path: fc.tuple(anyName, anyName).map(([service, id]) => `/services/${service}/${id}`),
+    source: fc.constantFrom('session', 'probe' as const),
+    revision: count.map(asRevision),
+    time: count,
+    timeoutMs: count,
+    claimRevision: count.map(asRevision),
+    data: anyData,
+    acl: anyAcl,
+    identities: anyTexts,
+  }),
+  fc.record({
     table: fc.constant('audit' as const),
     revision: count.map(asRevision),
     time: count,

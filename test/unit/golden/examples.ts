@@ -246,6 +246,18 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     by: { who: 'ip:10.0.0.7', why: '' },
     node: encodeRow(LIMITS).value,
   },
+  'a suspect': {
+    table: 'suspect',
+    path: '/services/web/vm-1-80',
+    source: 'probe',
+    revision: rev(60),
+    time: TIME,
+    timeoutMs: 10_000,
+    claimRevision: rev(7),
+    data: bytes('{"name":"web"}'),
+    acl: [{ scheme: 'world', id: 'anyone', permissions: 31 }],
+    identities: ['token:web'],
+  },
 };
 
 export function encodeRow(row: StateRow): Row {
@@ -315,13 +327,21 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
   },
   'a change in a namespace': set('/jobs', 'x'),
   'an end after which instances stay': {
-    ...{ kind: 'expireSession', session: asSessionId(40), epoch: 2, term: asTerm(3) },
-    ...{ lastRevision: rev(51), cause: 'expiry', keepsInstances: true },
+    kind: 'expireSession',
+    session: asSessionId(40),
+    epoch: 2,
+    term: asTerm(3),
+    lastRevision: rev(51),
+    cause: 'expiry',
+    suspects: 'listed',
   },
-  'an instance that comes back': {
-    ...{ kind: 'recallInstance', path: '/services/web/vm-1-80', data: bytes('{"name":"web"}') },
-    ...{ acl: [], identities: ['token:web'] },
+  'an update of a suspect': {
+    kind: 'updateSuspect',
+    path: '/services/web/vm-1-80',
+    revision: rev(60),
+    action: 'unlist',
   },
+  'a probe timeout': { kind: 'reportTimeout', service: 'web', id: 'vm-1-80', timeoutMs: 15_000 },
   'a word against suspects': { kind: 'dropSuspects', service: 'web', who: 'ann', why: 'rack 7' },
   'a refusal in the place of a change': {
     kind: 'refuse',

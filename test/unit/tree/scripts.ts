@@ -112,16 +112,16 @@ const sessionCommand: fc.Arbitrary<CommandBody> = fc.oneof(
       fc.constantFrom(1, 1, 2),
       smallRevision,
       fc.constantFrom('expiry', 'grace' as const),
-      fc.boolean(),
+      fc.constantFrom('none', 'listed', 'unlisted' as const),
     )
-    .map(([id, e, term, lastRevision, cause, keepsInstances]) => ({
+    .map(([id, e, term, lastRevision, cause, suspects]) => ({
       kind: 'expireSession' as const,
       session: asSessionId(id),
       epoch: e,
       lastRevision,
       term: asTerm(term),
       cause,
-      keepsInstances,
+      suspects,
     })),
 );
 
@@ -156,15 +156,20 @@ const reap: fc.Arbitrary<CommandBody> = fc.record({
   createCount: fc.nat(2),
 });
 
-const recall: fc.Arbitrary<CommandBody> = fc
-  .tuple(fc.constantFrom('i', 'j'), fc.constantFrom(1, 2))
-  .map(([id, port]) => ({
-    kind: 'recallInstance' as const,
-    path: `/services/t/${id}`,
-    data: register('t', id, { port }).data,
-    acl: [],
-    identities: [],
-  }));
+/** The planted instance times out at revision 8 in some scripts, so updates often match it. */
+const suspectCommand: fc.Arbitrary<CommandBody> = fc.oneof(
+  fc.record({
+    kind: fc.constant('updateSuspect' as const),
+    path: fc.constantFrom('/services/t/i', '/services/t/i', '/services/t/j'),
+    revision: fc.oneof({ weight: 3, arbitrary: fc.constant(asRevision(8)) }, smallRevision),
+    action: fc.constantFrom('list', 'list', 'unlist', 'end' as const),
+  }),
+  fc.constantFrom('i', 'j').map(reportTimeout),
+);
+
+function reportTimeout(id: string): CommandBody {
+  return { kind: 'reportTimeout', service: 't', id, timeoutMs: 10_000 };
+}
 
 const operatorCommand: fc.Arbitrary<CommandBody> = fc.oneof(
   fc.record({
@@ -197,7 +202,7 @@ const operatorCommand: fc.Arbitrary<CommandBody> = fc.oneof(
   fc.record({
     kind: fc.constant('setSettings' as const),
     service: fc.constantFrom('s', 't'),
-    data: fc.constantFrom('', '{"policy":"p2c"}').map(bytes),
+    data: fc.constantFrom('', '{"policy":"p2c"}', '{"fields":{"suspectTimeoutMs":"0"}}').map(bytes),
     version,
     who: fc.constant('ann'),
     why: fc.constant(''),
@@ -215,7 +220,6 @@ const upkeepCommand: fc.Arbitrary<CommandBody> = fc.oneof(
   path.map((p) => ({ kind: 'deleteTree' as const, path: p })),
   fc.tuple(path, acl, version).map(([p, list, v]) => setAcl(p, list, v)),
   reap,
-  recall,
 );
 
 const command: fc.Arbitrary<CommandBody> = fc.oneof(
@@ -224,6 +228,7 @@ const command: fc.Arbitrary<CommandBody> = fc.oneof(
   { weight: 3, arbitrary: catalogCommand },
   { weight: 2, arbitrary: operatorCommand },
   { weight: 2, arbitrary: upkeepCommand },
+  { weight: 3, arbitrary: suspectCommand },
   { weight: 1, arbitrary: fc.constantFrom({ kind: 'skip' as const }, { kind: 'markDigest' }) },
   {
     weight: 1,
@@ -283,17 +288,36 @@ const PLANTED: readonly CommandBody[] = [
   register('t', 'i', { port: 1 }),
 ];
 
+const timeOut = (suspects: 'listed' | 'unlisted'): Step => {
+  const at = { session: asSessionId(1), epoch: 1, lastRevision: asRevision(7), term: asTerm(1) };
+  return { body: { kind: 'expireSession', ...at, cause: 'expiry', suspects }, asking: {} };
+};
+
+/** In half of the scripts, the planted instance is a suspect from the start. */
+const firstTimeout: fc.Arbitrary<readonly Step[]> = fc.oneof(
+  fc.constant([]),
+  fc.constantFrom(
+    [timeOut('listed')],
+    [timeOut('unlisted')],
+    [{ body: reportTimeout('i'), asking: { session: 1, epoch: 1 } }],
+  ),
+);
+
 /** Starts with opens and a few nodes, so that most of what is spoken of exists. */
 export const anyScript: fc.Arbitrary<Step[]> = fc
-  .array(
-    fc
-      .record({ body: command, asking })
-      .map((step) => (step.asking.session === 0 ? { ...step, asking: {} } : step)),
-    { minLength: 10, maxLength: 60 },
+  .tuple(
+    firstTimeout,
+    fc.array(
+      fc
+        .record({ body: command, asking })
+        .map((step) => (step.asking.session === 0 ? { ...step, asking: {} } : step)),
+      { minLength: 10, maxLength: 60 },
+    ),
   )
-  .map((steps) => [
+  .map(([timeout, steps]) => [
     ...[1, 2, 3].map((secret) => ({ body: openBody({ secret, graceMs: 1000 }), asking: {} })),
     ...PLANTED.map((body) => ({ body, asking: { session: 1, epoch: 1 } })),
+    ...timeout,
     ...steps,
   ]);
 

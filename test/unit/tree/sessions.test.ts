@@ -159,7 +159,7 @@ describe('the end of a session', () => {
       const known = driver.tree.session(session)!.lastRevision;
       driver.ask(detach(session));
       const at = { epoch: 1, lastRevision: known, term: asTerm(1) };
-      const how = { session, ...at, keepsInstances: cause === 'grace' };
+      const how = { session, ...at, suspects: cause === 'grace' ? 'listed' : 'none' } as const;
       const result =
         cause === 'close'
           ? driver.apply({ kind: 'closeSession' }, own)

@@ -50,10 +50,21 @@ export interface TwinSession {
   isKeeper?: boolean;
 }
 
-/** Data kept as text. */
-export function asSuspect(data: string): string {
-  const said = JSON.parse(Buffer.from(data.split(',').map(Number)).toString());
-  return String(new Uint8Array(Buffer.from(JSON.stringify({ ...said, suspect: true }))));
+export interface TwinSuspect extends Pick<TwinNode, 'data' | 'address' | 'acl'> {
+  source: 'session' | 'probe';
+  revision: number;
+}
+
+/** Of data kept as text. */
+export function jsonOf(data: string): Record<string, unknown> {
+  return JSON.parse(Buffer.from(data.split(',').map(Number)).toString());
+}
+
+/** The data of a listed suspect, or with `down` that of an unlisted one whose probe timed out. */
+export function asSuspect(data: string, how: TwinSuspect['source'] | 'down'): string {
+  const mark = how === 'down' ? { state: 'DOWN', timedOut: true } : { suspect: how };
+  const json = { ...jsonOf(data), enabled: false, ...mark };
+  return String(new Uint8Array(Buffer.from(JSON.stringify(json))));
 }
 
 export function plain(body: CommandBody): unknown {

@@ -49,17 +49,24 @@ function recordsOf({ tree }: Driver) {
     }),
     audit: audit.map(({ revision, action, subject }) => [revision, action, subject]),
     overrides: overrides.map(({ id, override }) => [id, override.action, override.revision]),
+    suspects: tree.members
+      .suspects('/services/t')
+      .map(({ row }) => [row.path, row.source, row.revision, String(row.data)])
+      .sort(),
     quotas: tree.quotas().map(({ path, limits }) => [path, limits]),
   };
 }
 
-function recordsOfTwin({ departures, audit, overrides, quotas }: Twin) {
+function recordsOfTwin({ departures, audit, overrides, quotas, suspects }: Twin) {
   return {
     departures: ['s', 't'].flatMap((name) => departures.filter(({ service }) => service === name)),
     audit,
     overrides: [...overrides]
       .sort()
       .map(([key, { action, revision }]) => [key.slice('t/'.length), action, revision]),
+    suspects: [...suspects]
+      .map(([path, { source, revision, data }]) => [path, source, revision, data])
+      .sort(),
     quotas: [...quotas].sort(([a], [b]) => (a < b ? -1 : 1)),
   };
 }

@@ -9,12 +9,14 @@ import {
   blank,
   holds,
   isOver,
+  jsonOf,
   lengthOf,
   plain,
   raise,
   type TwinDeparture,
   type TwinNode,
   type TwinSession,
+  type TwinSuspect,
 } from './twin-parts.js';
 
 export class Twin {
@@ -22,6 +24,7 @@ export class Twin {
   sessions = new Map<number, TwinSession>();
   quotas = new Map<string, { nodes: number; bytes: number }>();
   overrides = new Map<string, { action: string; who: string; until: number; revision: number }>();
+  suspects = new Map<string, TwinSuspect>();
   departures: TwinDeparture[] = [];
   /** Revision, action and subject. */
   audit: [number, string, string][] = [];
@@ -82,11 +85,13 @@ export class Twin {
           if (!holds(guard, node)) return 'GUARD_FAILED';
         }
         const before = structuredClone(this.nodes);
+        const suspects = new Map(this.suspects);
         const left = this.departures.length;
         for (const operation of body.operations) {
           const answer = this.#operation(operation, session);
           if (answer === answer.toUpperCase()) {
             this.nodes = before;
+            this.suspects = suspects;
             this.departures.length = left;
             return answer;
           }
@@ -131,40 +136,30 @@ export class Twin {
         if (known === undefined || known.epoch !== body.epoch || body.term !== 1) return 'done';
         if (known.lastRevision > body.lastRevision) return 'done';
         if (body.cause === 'grace' && !known.detached) return 'done';
-        if (body.keepsInstances && !known.isKeeper) this.#keep(body.session);
+        const begun = body.suspects === 'none' || known.isKeeper ? [] : this.#timeOut(body.session);
+        if (body.suspects === 'listed') this.#keep(begun);
         // What is left of it.
         const end = body.cause === 'grace' ? 'disconnected' : 'expired';
         this.#end(body.session, end);
+        for (const [path, suspect] of begun) this.suspects.set(path, suspect);
         return 'done';
       }
-      case 'recallInstance': {
-        const above = this.nodes.get(body.path.slice(0, body.path.lastIndexOf('/')));
-        const id = body.path.slice('/services/'.length);
-        if (above === undefined || above.owner !== 0 || this.nodes.has(body.path)) return 'done';
-        if (this.overrides.get(id)?.action === 'deregister') return 'done';
-        const data = asSuspect(String(body.data));
-        const bytes = new Uint8Array(data.split(',').map(Number));
-        if (this.#isOver([body.path], bytes.length)) return 'done';
-        const owner = this.#keeper();
-        const { address, port } = JSON.parse(Buffer.from(body.data).toString());
-        const claim = {
-          kind: 'ephemeral',
-          incarnation: this.#revision,
-          address: `${address}:${port}`,
-        };
-        this.#add(body.path, { ...claim, owner, acl: body.acl }, bytes);
+      case 'updateSuspect':
+        if (this.suspects.get(body.path)?.revision !== body.revision) return 'done';
+        if (body.action === 'unlist') this.#unlist(body.path);
+        else if (body.action === 'end' || !this.#list(body.path)) this.#endSuspect(body.path);
         return 'done';
-      }
+      case 'reportTimeout':
+        return this.#reportTimeout(`/services/${body.service}/${body.id}`, session);
       case 'dropSuspects': {
-        const path = `/services/${body.service}`;
-        const service = this.nodes.get(path);
-        if (service === undefined) return 'NO_NODE';
-        if (!this.#may(service, 8)) return 'DENIED';
-        const suspects = this.childrenOf(path).filter(
-          (child) => this.sessions.get(this.nodes.get(child)!.owner)?.isKeeper,
-        );
+        const service = this.nodes.get(`/services/${body.service}`);
+        const suspects = this.#suspectsOf(`/services/${body.service}`);
+        if (service === undefined && suspects.length === 0) return 'NO_NODE';
+        if (service !== undefined && !this.#may(service, 8)) return 'DENIED';
         if (suspects.length > 0) this.#act('deregister', body.service);
-        for (const child of suspects) this.#remove(child, 'deregistered', body.who);
+        for (const path of suspects)
+          if (this.#isKept(path)) this.#remove(path, 'deregistered', body.who);
+          else this.#endSuspect(path);
         return 'removed';
       }
       case 'register':
@@ -241,6 +236,7 @@ export class Twin {
           this.overrides.set(key, { action, who, until, revision: this.#revision });
         this.#act(action === 'lift' ? 'undrain' : action, key);
         const path = `/services/${key}`;
+        if (action === 'deregister') this.suspects.delete(path);
         const isTakenOff = action === 'deregister' && this.nodes.has(path);
         if (isTakenOff && this.childrenOf(path).length === 0)
           this.#remove(path, 'deregistered', who);
@@ -273,8 +269,7 @@ export class Twin {
         if (!this.#may(parent, 4)) return 'DENIED';
         const suffix = op.sequential ? String(parent.createCount).padStart(10, '0') : '';
         const path = op.path + suffix;
-        const isKept = this.sessions.get(this.nodes.get(path)?.owner ?? 0)?.isKeeper;
-        const isClaim = isKept && op.nodeKind === 'ephemeral' && session !== 0;
+        const isClaim = this.#isKept(path);
         if (this.nodes.has(path) && !isClaim) return 'NODE_EXISTS';
         if (parent.owner !== 0) return 'NO_CHILDREN_FOR_EPHEMERALS';
         if (op.nodeKind === 'ephemeral' && session === 0) return 'NO_SESSION';
@@ -284,6 +279,7 @@ export class Twin {
         if (isClaim) this.#remove(path, 'replaced');
         const owner = op.nodeKind === 'ephemeral' ? session : 0;
         this.#add(path, { kind: op.nodeKind, owner, acl: op.acl }, op.data);
+        this.suspects.delete(path);
         return 'created';
       }
       case 'set':
@@ -299,6 +295,7 @@ export class Twin {
           version: node.version + 1,
           modifyRevision: this.#revision,
         });
+        if (!this.#isKept(op.path)) this.suspects.delete(op.path);
         return 'set';
       case 'delete':
         if (op.path === '/') return 'INVALID_ARGUMENT';
@@ -314,8 +311,17 @@ export class Twin {
         return op.version === -1 || op.version === node.version ? 'checked' : 'BAD_VERSION';
       case 'raise':
         if (node === undefined) return 'NO_NODE';
-        return raise(node, op, { revision: this.#revision, may: (bit) => this.#may(node, bit) });
+        return this.#raise(node, op);
     }
+  }
+
+  /** A new version counts as a write of the instance. */
+  #raise(node: TwinNode, op: Extract<TransactOperation, { kind: 'raise' }>): string {
+    const { version } = node;
+    const may = (bit: number) => this.#may(node, bit);
+    const answer = raise(node, op, { revision: this.#revision, may });
+    if (node.version > version && !this.#isKept(op.path)) this.#registered(op.path);
+    return answer;
   }
 
   #register(body: Extract<CommandBody, { kind: 'register' }>, session: number): string {
@@ -330,6 +336,7 @@ export class Twin {
       const problem = this.#make(body.service, path, body.data.length);
       if (problem !== undefined) return problem;
       this.#add(path, { kind, owner, incarnation: this.#revision, address }, body.data);
+      this.#registered(path);
       return 'registered';
     }
     const holder = this.sessions.get(held.owner);
@@ -341,8 +348,10 @@ export class Twin {
     if (!isFree && held.address !== address && !body.takeover) return 'ID_IN_USE';
     if (this.#isOver([], body.data.length - lengthOf(held.data), path)) return 'QUOTA_EXCEEDED';
     if (held.owner !== owner) this.#depart(path, held, 'replaced', address);
+    if (holder?.isKeeper) this.#parentOf(path).childrenRevision = this.#revision;
     const claim = { incarnation: this.#revision, address, owner, kind, version: held.version + 1 };
     Object.assign(held, claim, { data: String(body.data), modifyRevision: this.#revision });
+    this.#registered(path);
     return 'registered';
   }
 
@@ -397,6 +406,10 @@ export class Twin {
     this.nodes.delete(path);
     this.#parentOf(path).childrenRevision = this.#revision;
     this.#depart(path, node, reason, who);
+    this.suspects.delete(path);
+    // A service that is reaped keeps its suspects.
+    if (reason !== 'expired')
+      for (const child of this.#suspectsOf(path)) this.suspects.delete(child);
   }
 
   #depart(path: string, node: TwinNode, reason: string, who: string): void {
@@ -426,16 +439,91 @@ export class Twin {
     return 'attached';
   }
 
-  /** The instances of a session pass to another one, as suspects. */
-  #keep(id: number): void {
-    const isKept = ([path, { owner, address }]: [string, TwinNode]) =>
-      owner === id && address !== '' && path.split('/').length === 4;
-    const kept = [...this.nodes].filter(isKept);
-    if (kept.length === 0) return;
+  /** The suspects that the instances of a session become. */
+  #timeOut(session: number): [string, TwinSuspect][] {
+    return [...this.nodes]
+      .filter(
+        ([path, { owner, address }]) => owner === session && address && this.#hasSuspects(path),
+      )
+      .map(([path, node]) => [path, this.#suspectOf(node, 'session')]);
+  }
+
+  #hasSuspects(instance: string): boolean {
+    const { data } = this.#parentOf(instance);
+    return !Buffer.from(data.split(',').map(Number)).includes('"suspectTimeoutMs":"0"');
+  }
+
+  #suspectOf({ data, address, acl }: TwinNode, source: TwinSuspect['source']): TwinSuspect {
+    return { data, address, acl, source, revision: this.#revision };
+  }
+
+  #suspectsOf(service: string): string[] {
+    const isOf = (path: string) => path.slice(0, path.lastIndexOf('/')) === service;
+    return [...this.suspects.keys()].filter(isOf).sort();
+  }
+
+  #isKept(path: string): boolean {
+    return this.sessions.get(this.nodes.get(path)?.owner ?? 0)?.isKeeper === true;
+  }
+
+  /** The nodes pass to a placeholder session. */
+  #keep(suspects: readonly [string, TwinSuspect][]): void {
+    if (suspects.length === 0) return;
     const owner = this.#keeper();
-    const now = { owner, modifyRevision: this.#revision };
-    for (const [, node] of kept)
-      Object.assign(node, { ...now, data: asSuspect(node.data), version: node.version + 1 });
+    for (const [path, { data }] of suspects) {
+      this.nodes.get(path)!.owner = owner;
+      this.#write(path, asSuspect(data, 'session'));
+      this.#parentOf(path).childrenRevision = this.#revision;
+    }
+  }
+
+  #write(path: string, data: string): void {
+    const node = this.nodes.get(path)!;
+    Object.assign(node, { data, version: node.version + 1, modifyRevision: this.#revision });
+  }
+
+  #reportTimeout(path: string, session: number): string {
+    const node = this.nodes.get(path);
+    if (node === undefined) return 'NO_NODE';
+    if (session === 0 || node.owner !== session) return 'DENIED';
+    if (node.address === '' || jsonOf(node.data).enabled === false) return 'done';
+    if (this.#hasSuspects(path)) this.suspects.set(path, this.#suspectOf(node, 'probe'));
+    this.#write(path, asSuspect(node.data, this.#hasSuspects(path) ? 'probe' : 'down'));
+    return 'done';
+  }
+
+  #list(path: string): boolean {
+    const { source, data, address, acl } = this.suspects.get(path)!;
+    const marked = asSuspect(data, source);
+    if (source === 'probe') this.#write(path, marked);
+    if (this.nodes.has(path)) return true;
+    const bytes = new Uint8Array(marked.split(',').map(Number));
+    if (this.#parentOf(path)?.owner !== 0 || this.#isOver([path], bytes.length)) return false;
+    const owner = this.#keeper();
+    this.#add(path, { kind: 'ephemeral', incarnation: owner, address, owner, acl }, bytes);
+    return true;
+  }
+
+  #unlist(path: string): void {
+    const suspect = this.suspects.get(path)!;
+    const node = this.nodes.get(path);
+    if (node === undefined) return;
+    if (suspect.source === 'session') this.#remove(path, 'expired');
+    else if (jsonOf(node.data).suspect) this.#write(path, asSuspect(suspect.data, 'down'));
+    this.suspects.set(path, suspect);
+  }
+
+  #endSuspect(path: string): void {
+    this.#unlist(path);
+    this.suspects.delete(path);
+  }
+
+  /** Ends the suspects with the instance's id or address. */
+  #registered(path: string): void {
+    this.suspects.delete(path);
+    const { address } = this.nodes.get(path)!;
+    for (const [other, suspect] of [...this.suspects].sort())
+      if (suspect.address === address) this.#endSuspect(other);
   }
 
   #keeper(): number {
