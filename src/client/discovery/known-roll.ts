@@ -203,7 +203,7 @@ export class KnownRoll {
     const isRestored =
       !isSame &&
       (isSameCluster(history, this.#view.history) ||
-        this.#view.instances.some(({ suspect }) => suspect));
+        this.#view.instances.some(({ restored }) => restored));
     const isOld = ground.type === 'saved' && this.ageMs > SAVED_AGE_MS_MAX;
     if (!isRestored || isOld || this.instances.length === 0) return false;
     const before = new ListBeforeRestore(this.instances, this.#host.time, () => {
@@ -464,7 +464,7 @@ export class ListBeforeRestore {
   correctedBy(roll: readonly Instance[]): readonly Instance[] {
     if (roll === this.#roll) return this.#list;
     this.#roll = roll;
-    const claimed = roll.filter(({ suspect }) => !suspect);
+    const claimed = roll.filter(({ restored }) => !restored);
     const urls = new Set(claimed.map(({ url }) => url));
     for (const { id } of claimed) this.#left.delete(id);
     for (const { id, url } of this.#left.values()) if (urls.has(url)) this.#left.delete(id);

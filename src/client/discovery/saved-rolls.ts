@@ -414,9 +414,10 @@ function settingsOf(value: unknown): api.ServiceSettingsView | undefined {
 /** What the node of an instance would hold, a tab, and what the tree knows of that node: neither has a tab in it. */
 function encodeLine(instance: Instance): string {
   const { id, sequence, revision, createRevision, ordinal, incarnation, override } = instance;
+  const { suspect, restored } = instance;
   const known = { id, sequence, revision, createRevision, ordinal, incarnation, override };
   const data = Buffer.from(encodeInstance(instance)).toString();
-  return `${data}\t${JSON.stringify(known)}\n`;
+  return `${data}\t${JSON.stringify({ ...known, suspect, restored })}\n`;
 }
 
 function decodeLine(service: string, line: Buffer): Instance | undefined {
@@ -435,7 +436,9 @@ function decodeLine(service: string, line: Buffer): Instance | undefined {
   };
   const override = overrideOf(known.override);
   const node = { path: instancePath(service, id), data: line.subarray(0, tab), stat };
-  return decodeInstance(override === undefined ? node : { ...node, override });
+  const instance = decodeInstance(override === undefined ? node : { ...node, override });
+  if (instance === undefined || known.suspect !== true) return instance;
+  return { ...instance, suspect: true, ...(known.restored === true && { restored: true }) };
 }
 
 function overrideOf(value: unknown): Override | undefined {

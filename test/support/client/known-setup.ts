@@ -79,6 +79,12 @@ export function suspect(id: string, fields?: Partial<InstanceSpec>): wire.Node {
   return { ...known, data: suspectData(known.data)! };
 }
 
+/** A listed suspect whose session timed out. */
+export function timedOut(id: string): wire.Node {
+  const known = node(id);
+  return { ...known, data: suspectData(known.data, { source: 'session' })! };
+}
+
 export const suspects = (ids: string): wire.Node[] => [...ids].map((id) => suspect(id));
 
 export function snapshot(revision: number, found: readonly wire.Node[]): wire.WatchResponse {

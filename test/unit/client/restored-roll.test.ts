@@ -14,6 +14,7 @@ import {
   snapshot,
   suspect,
   suspects,
+  timedOut,
 } from '../../support/client/known-setup.js';
 
 const RESTORED = ['c2.1', 'c1.1700000000.m'];
@@ -49,6 +50,18 @@ test.each(RESTORED)(
     );
   },
 );
+
+test('is the list of another cluster at once if its suspects only timed out', () => {
+  const { known, restore } = started('ab');
+  restore([timedOut('x'), node('y')]);
+  expect(shown(known)).toBe('LIVE xy');
+});
+
+test('includes the suspects that timed out after the restore', () => {
+  const { known, restore } = started('a');
+  restore([suspect('b'), timedOut('x')]);
+  expect(shown(known)).toBe('LIVE ax');
+});
 
 test('is the roll again after a minute, when nobody else has claimed a place', async () => {
   const { known, watch, restore, time } = started('ac');

@@ -42,6 +42,13 @@ describe('the text of a saved list', () => {
     expect(decoded(textOf(roll({ instances: [] })))).toEqual({ roll: roll({ instances: [] }) });
   });
 
+  test('keeps the suspect and restored marks', () => {
+    const timedOut: Instance = { ...instance('a'), suspect: true };
+    const restored: Instance = { ...instance('b'), suspect: true, restored: true };
+    const saved = roll({ instances: [timedOut, restored, instance('c')] });
+    expect(decoded(textOf(saved))).toEqual({ roll: saved });
+  });
+
   test('is refused with any byte another, any missing and any too many', () => {
     const text = textOf(roll());
     for (let i = 0; i < text.length; i++) {
