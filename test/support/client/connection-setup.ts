@@ -9,6 +9,7 @@ import { systemEntropy } from '../../../src/client/core/random.js';
 import { TreeCalls } from '../../../src/client/core/tree-calls.js';
 import type { ClientLogger } from '../../../src/client/index.js';
 import type { RollcallError } from '../../../src/types/errors.js';
+import type { Random } from '../../../src/types/ports.js';
 import { firstChoice, TestTime } from './test-time.js';
 import { TwinCluster } from './twin.js';
 
@@ -21,6 +22,7 @@ interface Setup extends Partial<Pick<ConnectionOptions, 'session' | 'failFast' |
   readonly dials?: Dials;
   readonly log?: ClientLogger;
   readonly learnMembers?: boolean;
+  readonly random?: Random;
 }
 
 export function setUp({
@@ -29,11 +31,11 @@ export function setUp({
   dials = new Dials(),
   log = NO_LOG,
   learnMembers = false,
+  random = firstChoice,
   ...options
 }: Setup = {}) {
   const cluster = new TwinCluster(endpoints);
   const time = new TestTime();
-  const random = firstChoice;
   const links = new Links({
     endpoints: new Endpoints(endpoints, random),
     open: cluster.open,

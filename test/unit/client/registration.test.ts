@@ -11,13 +11,14 @@ import type { InstanceSpec } from '../../../src/types/instance.js';
 import { A, failure, setUp } from '../../support/client/connection-setup.js';
 import { firstChoice } from '../../support/client/test-time.js';
 import { spec } from '../../support/instance.js';
+import { MOST } from './health/fixtures.js';
 
 const SPEC = spec({ service: 's', id: 'i', port: 80 });
 const PATH = '/services/s/i';
 const [UP, DRAINING] = [2, 3];
 
-function setUpPool() {
-  const parts = setUp({ endpoints: [A] });
+function setUpPool(endpoints = [A], random = firstChoice) {
+  const parts = setUp({ endpoints, random });
   parts.cluster.history = firstHistory(asClusterId('ours'));
   const { links, time } = parts;
   const pool = new SessionPool(
@@ -26,7 +27,7 @@ function setUpPool() {
         ...{
           links,
           time,
-          random: firstChoice,
+          random,
           entropy: systemEntropy,
           seen: { revision: 0 },
           session,
@@ -36,7 +37,7 @@ function setUpPool() {
   );
   const register = (fields: Partial<InstanceSpec> = {}) => {
     const host = {
-      ...{ time, random: firstChoice, log: NO_LOG },
+      ...{ time, random, log: NO_LOG },
       take: () => pool.take(10_000, 0),
       leave: (connection: Connection) => pool.leave(connection),
       ended: () => undefined,
@@ -234,4 +235,34 @@ describe('a change of a registration', () => {
       expect(parts.registration.instance).toMatchObject({ tags: {}, address: SPEC.address });
     },
   );
+});
+
+describe.each(['refuses connections', 'drops packets'])('after a partition that %s', (kind) => {
+  /** Returns the time from the end of the partition until the instance is registered again. */
+  async function recoveryMs(partitionMs: number): Promise<number> {
+    const { cluster, time, register } = setUpPool([A, 'b:1', 'c:1'], MOST);
+    const members = [...cluster.members.values()];
+    await Promise.all([register().start({}), time.advance(10)]);
+    for (const member of members) {
+      if (kind === 'drops packets') member.isHung = true;
+      else member.crash();
+    }
+    await time.advance(partitionMs);
+    cluster.expireSessions();
+    for (const member of members) {
+      member.sleeping.length = 0;
+      member.isHung = false;
+      member.isDown = false;
+    }
+    const healedAtMs = time.nowMs();
+    while (!cluster.roll.has(PATH) && time.nowMs() - healedAtMs < 60_000) await time.advance(100);
+    return time.nowMs() - healedAtMs;
+  }
+
+  test('an instance registers again well within the default session timeout', async () => {
+    const found: number[] = [];
+    // Every backoff takes its maximum, and the partition ends in each phase of the retry cycle.
+    for (let i = 0; i < 11; i++) found.push(await recoveryMs(120_000 + i * 1_000));
+    expect(Math.max(...found)).toBeLessThanOrEqual(7_500);
+  });
 });
