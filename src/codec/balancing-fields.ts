@@ -61,7 +61,7 @@ export const SPANS = {
   own: {
     overprovisioning: [140, 100, 1_000],
     slowStartMs: [0, 0, MS_MAX],
-    panicPercent: [50, 0, PERCENT_MAX],
+    panicPercent: [0, 0, PERCENT_MAX],
     subset: [0, 0, COUNT_MAX],
   },
   ejection: {

@@ -62,9 +62,17 @@ export function route<T extends Routable>(instances: readonly T[], split?: Split
     : { endpoints: withoutZeroWeights(sides.new), idle: 'old' };
 }
 
+/**
+ * Whether `route` can select the instance under some filter. A client keeps connections and health
+ * records for these.
+ */
+export function isRoutable({ state }: Pick<Instance, 'state'>): boolean {
+  return state === 'UP';
+}
+
 function availableInstances<T extends Routable>(instances: readonly T[]): readonly T[] {
   if (instances.every(isHealthy)) return instances;
-  const up = instances.filter(({ state }) => state === 'UP');
+  const up = instances.filter(isRoutable);
   const current = up.filter(({ restored }) => restored !== true);
   return current.length * PERCENT >= RESTORED_UNTIL_PERCENT * up.length ? current : up;
 }

@@ -23,7 +23,10 @@ export interface SessionDetails extends SessionSummary {
 export interface ServiceSettingsInput {
   /** Balancing policy; empty or left out: chosen by each caller. */
   readonly policy?: string | undefined;
-  /** When fewer per cent of the instances than this are UP, callers use all of them. 0 or left out: never. */
+  /**
+   * Protection threshold: while fewer than this percentage of the healthy and suspect instances are
+   * healthy, the cluster serves the suspects too. Default 0: only as a last resort.
+   */
   readonly minimumHealthy?: number | undefined;
   /** Balancing settings, and fields of your own that begin with `x-`. */
   readonly fields?: Readonly<Record<string, string>> | undefined;
@@ -110,8 +113,8 @@ export interface Admin {
   /** Undoes `drain` and `takeOff`. */
   undrain(service: string, id: string, options?: CallOptions & By): Promise<RevisionNumber>;
   /**
-   * Takes the suspects of a service off the roll: instances that a restore or a loss of too many at once has left there, and
-   * whose servers have not come back. They may register again.
+   * Removes the suspects of a service: instances that timed out or were restored from a backup, and
+   * have not registered since. They may register again.
    */
   dropSuspects(
     service: string,

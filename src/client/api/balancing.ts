@@ -89,7 +89,10 @@ export interface BalancingOptions {
   readonly failover?: 'place' | readonly string[] | false | undefined;
   /** Slow start: the weight of a new instance rises from a tenth to its own within this time. 0 (default): off. */
   readonly slowStartMs?: number | undefined;
-  /** When fewer per cent of the instances than this are healthy, all are used; 0: never. Default 50. */
+  /**
+   * Panic threshold: while this client finds fewer than this percentage of the endpoints healthy,
+   * it uses the unhealthy ones too. Suspects are not counted. Default 0: only when none is healthy.
+   */
   readonly panicPercent?: number | undefined;
   /**
    * This client calls only about so many of the instances, drawn when it is made, and each client others: for services so large that

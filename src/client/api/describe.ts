@@ -60,7 +60,7 @@ export interface DiscoveryDescription {
   readonly instances: readonly (InstanceHealth & {
     readonly url: string;
     readonly state: string;
-    /** Nobody has heard of it since a restore, or since too many fell silent at once: it is used last. */
+    /** It timed out or was restored from a backup. It may be called, but does not count as UP. */
     readonly suspect: boolean;
   })[];
 }

@@ -264,7 +264,10 @@ export interface Discovery extends AsyncIterable<InstanceSet>, AsyncDisposable {
   readonly state: DiscoveryState;
   /** Milliseconds since the view was last known to be current; 0 while LIVE. */
   readonly ageMs: number;
-  /** Resolves once the view is known and at least `min` (default 1) instances are UP. */
+  /**
+   * Resolves once the view is known and at least `min` (default 1) instances are UP. Suspects do
+   * not count, although they may be picked: use `min: 0` to wait only for the list.
+   */
   ready(options?: CallOptions & { readonly min?: number | undefined }): Promise<Discovery>;
   /** Picks an instance. Its load is not counted. Throws NO_INSTANCE when none is UP. */
   pick(options?: PickOptions): Instance;

@@ -1,8 +1,9 @@
 /**
- * Whom a picker chooses from, of all that could be: first the group in force, of it those that are fit (or more,
- * when they are too few), and of those the near ones. A pass over the list for each layer; pure.
+ * The client's own layers over the endpoints that `route` has selected: first the active failover
+ * group, then its usable endpoints (all of them in panic mode), then those of the local zone. No
+ * layer looks at an instance's state. One pass over the list for each layer; pure.
  */
-import type { Instance } from '../../types/instance.js';
+import { type Instance, isHealthy } from '../../types/instance.js';
 import type { Pick as Choice } from './balancer.js';
 import type { Load } from './loads.js';
 import type { BalancingTerms } from './terms.js';
@@ -27,11 +28,14 @@ export interface Layered {
   readonly tier: string;
 }
 
-/** `candidates`: in the order of joining; one that is there twice counts twice. Somebody is picked while anybody is UP. */
+/**
+ * `candidates` are endpoints in registration order; a duplicate counts twice. The result has picks
+ * whenever there are candidates.
+ */
 export function choose(candidates: readonly Candidate[], terms: LayerTerms): Layered {
   const { members, tier, trials } = groupInForce(clean(candidates), terms.failover);
   const { chosen, isPanic } = resort(members, terms.panicPercent);
-  const { picks, spare } = withoutNext(spread(weighted(chosen), members, terms));
+  const { picks, spare } = withoutNext(spread(chosen, members, terms));
   const well = wellOf(picks, spare);
   return withTrials(trials, { picks, spare, well, called: picks, isPanic, tier });
 }
@@ -95,83 +99,49 @@ const WEIGHT_MAX = 1_000_000;
 /** And what is above 0 asks for some load, however little; less would drown in rounding. */
 const WEIGHT_MIN = 1 / WEIGHT_MAX;
 
-/** Afterwards every weight is from 0 to WEIGHT_MAX, and not all are 0. In their order. Most lists are clean already, and are returned as they are. */
+/** Brings every weight into WEIGHT_MIN..WEIGHT_MAX. Returns the same list if all are in range. */
 function clean(candidates: readonly Candidate[]): readonly Candidate[] {
-  const isClean = candidates.every(({ weight }) => cleanWeight(weight) === weight);
-  const found = isClean
-    ? candidates
-    : candidates.map((candidate) => withWeight(candidate, cleanWeight(candidate.weight)));
-  return found.some(({ weight }) => weight > 0) ? found : weighted(found);
-}
-
-/** Without those of weight 0, which get no load; but weights that are all 0 say only that all are equal. */
-function weighted(candidates: readonly Candidate[]): readonly Candidate[] {
-  if (candidates.every(({ weight }) => weight > 0)) return candidates;
-  const some = candidates.filter(({ weight }) => weight > 0);
-  return some.length > 0 ? some : candidates.map((candidate) => withWeight(candidate, 1));
+  if (candidates.every(({ weight }) => cleanWeight(weight) === weight)) return candidates;
+  return candidates.map((candidate) => withWeight(candidate, cleanWeight(candidate.weight)));
 }
 
 function withWeight(candidate: Candidate, weight: number): Candidate {
   return candidate.weight === weight ? candidate : { ...candidate, weight };
 }
 
-/** Fit to be chosen before others are considered. */
-function isFit({ isUsable, instance }: Candidate): boolean {
-  return isUsable && instance.state === 'UP';
+/** Whether the client has found nothing wrong: not ejected, and its breaker is closed. */
+export function isWell({ isUsable, isOnTrial }: Candidate): boolean {
+  return isUsable && !isOnTrial;
 }
 
-/** Fit, and not only to find out whether it is: somebody to count on. */
-export function isWell(candidate: Candidate): boolean {
-  return isFit(candidate) && !candidate.isOnTrial;
-}
-
-/** Fit, and no suspect that only a backup knows. */
-export function isCertain(candidate: Candidate): boolean {
-  return isFit(candidate) && candidate.instance.suspect !== true;
-}
-
-/** Who starts is not there yet, and who drains is leaving: neither is missed. */
-export function isInService({ instance: { state } }: Candidate): boolean {
-  return state === 'UP' || state === 'DOWN';
-}
-
+/** Endpoints have weight 0 only if all of them do, which means equal shares. */
 function cleanWeight(weight: number): number {
-  return weight > 0 ? Math.min(Math.max(weight, WEIGHT_MIN), WEIGHT_MAX) : 0;
+  return weight > 0 ? Math.min(Math.max(weight, WEIGHT_MIN), WEIGHT_MAX) : 1;
 }
 
 /**
- * What is done when so few are fit that they would be overrun: who looks unfit is used too. Our own findings are
- * doubted first, for they may all have one cause that is nearer than the instances; what instances say of themselves
- * comes after that, and who drains or starts is taken only where there is nobody else. Suspects, whom only a backup knows,
- * wait until the others are too few. Who is tried out is used, and not counted on. `panicPercent` 0: only where nobody is fit, and
- * nobody but those that are UP. `isPanic`: some are used that were found unfit.
+ * Selects the usable endpoints, or all of them in panic mode. Panic mode applies when no endpoint
+ * is well, or when fewer than `panicPercent` are. An endpoint with a half-open breaker is usable
+ * but not well. Suspects are left out of the percentage, so they neither start nor end panic mode.
  */
 function resort(candidates: readonly Candidate[], panicPercent: number) {
-  // As nearly always.
-  if (candidates.every((each) => isCertain(each) && isWell(each)))
-    return { chosen: candidates, isPanic: false };
-  const certain = candidates.filter(isCertain);
-  const fit = candidates.filter(isFit);
-  const inService = count(candidates, isInService);
-  const isEnough = (some: number): boolean => some > 0 && some * 100 >= panicPercent * inService;
-  if (isEnough(count(certain, isWell))) return { chosen: certain, isPanic: false };
-  const well = count(fit, isWell);
-  if (isEnough(well)) return { chosen: fit, isPanic: false };
-  // Of those that would have to be well, so many are missing; all that are not well share their part.
-  const part = ((panicPercent / 100) * inService - well) / (inService - well);
-  const relieve = (each: Candidate): Candidate =>
-    well === 0 || isWell(each) ? each : withWeight(each, each.weight * part);
-  const isUp = ({ instance }: Candidate): boolean => instance.state === 'UP';
-  const up = candidates.filter(isUp);
-  if (isEnough(count(up, isUp))) return { chosen: up.map(relieve), isPanic: true };
-  if (panicPercent === 0) return { chosen: [], isPanic: false };
-  const chosen = inService > 0 ? candidates.filter(isInService) : candidates;
-  return { chosen: chosen.map(relieve), isPanic: chosen.length > 0 };
+  if (candidates.every(isWell)) return { chosen: candidates, isPanic: false };
+  if (!candidates.some(isWell)) return { chosen: candidates, isPanic: true };
+  const counted = candidates.filter(({ instance }) => isHealthy(instance));
+  const [total, well] = [count(counted), count(counted.filter(isWell))];
+  if (well * 100 >= panicPercent * total)
+    return { chosen: candidates.filter(({ isUsable }) => isUsable), isPanic: false };
+  // The unhealthy endpoints share the load of those that are missing to reach the threshold.
+  const part = ((panicPercent / 100) * total - well) / (total - well);
+  const chosen = candidates.map((each) =>
+    isWell(each) ? each : withWeight(each, each.weight * part),
+  );
+  return { chosen, isPanic: true };
 }
 
-function count(candidates: readonly Candidate[], holds: (candidate: Candidate) => boolean): number {
+function count(candidates: readonly Candidate[]): number {
   let found = 0;
-  for (const candidate of candidates) if (holds(candidate)) found += candidate.standsFor ?? 1;
+  for (const candidate of candidates) found += candidate.standsFor ?? 1;
   return found;
 }
 
@@ -206,8 +176,7 @@ function spread(
   const far = chosen.filter((each) => !isNear(each));
   if (near.length === 0 || far.length === 0) return all;
   const nearWeight = weightOf(near);
-  // 0 where those near are a last resort; then they take all.
-  const wholeWeight = weightOf(members.filter(isNear).filter(isInService));
+  const wholeWeight = weightOf(members.filter(isNear));
   const share = Math.min(1, (overprovisioning / 100) * (nearWeight / wholeWeight));
   if (share === 1) return { picks: near, spare: far };
   // What is near keeps its weight; what is far gets what makes the sums stand as the shares do.
@@ -236,9 +205,9 @@ interface Group {
 const TRIALS_MAX = 4;
 
 /**
- * One group at a time: the first in the order of joining alone, or those of one role. A group is in force while any
- * of it is well and has a weight; one before it that is being tried out gets its probes, and no more. Without such a group all are
- * considered, for somebody has to answer: those that have one of the roles, when any of them is UP.
+ * Selects the active failover group: the oldest endpoint that is well, or the first role that has
+ * one. Usable endpoints of earlier groups get only their probes. Without such a group, all
+ * endpoints that have one of the roles are considered, or all endpoints if none has.
  */
 function groupInForce(
   candidates: readonly Candidate[],
@@ -246,7 +215,7 @@ function groupInForce(
 ): Group {
   if (failover === undefined) return { members: candidates, tier: '', trials: [] };
   if (failover !== 'place') return roleInForce(candidates, failover);
-  const place = candidates.findIndex(mayLead);
+  const place = candidates.findIndex(isWell);
   const first = candidates[place];
   if (first === undefined) return { members: candidates, tier: '', trials: [] };
   const trials = trialsOf(candidates.slice(0, place));
@@ -262,18 +231,12 @@ function roleInForce(candidates: readonly Candidate[], roles: readonly string[])
   });
   const earlier: Candidate[] = [];
   for (const [tier, members] of byRole) {
-    if (members.some(mayLead)) return { members, tier, trials: trialsOf(earlier) };
+    if (members.some(isWell)) return { members, tier, trials: trialsOf(earlier) };
     earlier.push(...members);
   }
-  const isAnyUp = listed.some(({ instance }) => instance.state === 'UP');
-  return { members: isAnyUp ? listed : candidates, tier: '', trials: [] };
-}
-
-/** A weight of 0 among others asks for no load. */
-function mayLead(candidate: Candidate): boolean {
-  return isWell(candidate) && candidate.weight > 0;
+  return { members: listed.length > 0 ? listed : candidates, tier: '', trials: [] };
 }
 
 function trialsOf(earlier: readonly Candidate[]): readonly Candidate[] {
-  return earlier.filter((each) => isFit(each) && each.weight > 0).slice(0, TRIALS_MAX);
+  return earlier.filter(({ isUsable }) => isUsable).slice(0, TRIALS_MAX);
 }

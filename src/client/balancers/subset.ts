@@ -4,13 +4,15 @@
  * leaves its place to the next in order. Pure.
  */
 import { hash32 } from '../../types/hash.js';
-import { type Candidate, isCertain, isInService, isWell } from './layers.js';
+import { type Candidate, isWell } from './layers.js';
 import type { BalancingTerms } from './terms.js';
 
 export type SubsetTerms = Pick<BalancingTerms, 'subset' | 'panicPercent' | 'zone' | 'failover'>;
 
 /** Of fewer nobody could tell whether one instance is ill, or the service. */
 const KNOWN_MIN = 10;
+/** Bounds the search for healthy endpoints when `panicPercent` is 0: twice the subset. */
+const SEARCH_PERCENT_DEFAULT = 50;
 /** Hash and place share one number, so that numbers are sorted: 32 bits and 21 are what a double holds. */
 const PLACES = 2 ** 21;
 const HASHES = 2 ** 32;
@@ -18,9 +20,9 @@ const HASHES = 2 ** 32;
 const SCALE = 1_000;
 
 /**
- * In the order of joining: of each part `subset` that can serve, and those in front of them that cannot. The caller
- * looks no further than to where a panic begins: when all of a service fails for one reason, nobody shall try one
- * instance after the other. `caller`: a number from 0 to 2 ** 32 that no other caller has.
+ * Returns, in registration order, the first `subset` healthy endpoints of each part and the
+ * unhealthy ones ranked before them. The search is bounded, so that a client does not try every
+ * instance when the whole service fails. `caller` is the client's seed, from 0 to 2 ** 32.
  */
 export function subsetOf(
   candidates: readonly Candidate[],
@@ -30,7 +32,8 @@ export function subsetOf(
   const { subset, panicPercent, failover } = terms;
   // With `place` one instance serves, the same for all callers.
   if (subset === 0 || candidates.length <= subset || failover === 'place') return candidates;
-  const knownMax = Math.max(KNOWN_MIN, Math.ceil((subset * 100) / panicPercent));
+  const searchPercent = panicPercent || SEARCH_PERCENT_DEFAULT;
+  const knownMax = Math.max(KNOWN_MIN, Math.ceil((subset * 100) / searchPercent));
   const taken: Taken[] = [];
   for (const part of partsOf(candidates, terms, caller)) {
     const known = lowestOf(part, knownMax).map((order) => order % PLACES);
@@ -49,26 +52,23 @@ interface Taken extends Required<Pick<Candidate, 'standsFor' | 'isNext'>> {
   readonly place: number;
 }
 
-/** How many of `known` it takes to have `wanted` that can serve, suspects only if there must be; all when there are not as many. */
+/** The length of the shortest prefix of `known` with `wanted` healthy endpoints, or all of it. */
 function lengthWith(
   wanted: number,
   known: readonly number[],
   candidates: readonly Candidate[],
 ): number {
-  for (const isFound of [isCertain, isWell]) {
-    let found = 0;
-    for (let i = 0; i < known.length; i++) {
-      const candidate = candidates[known[i]!]!;
-      if (isFound(candidate) && isWell(candidate)) found++;
-      if (found >= wanted) return i + 1;
-    }
+  let found = 0;
+  for (let i = 0; i < known.length; i++) {
+    if (isWell(candidates[known[i]!]!)) found++;
+    if (found >= wanted) return i + 1;
   }
   return known.length;
 }
 
 /**
- * By what is chosen between afterwards: zones, groups of failover, and who is there only for when nobody else is. The caller
- * knows some of each. Of each member its hash and, in the lower bits, its place in the list.
+ * Partitions the endpoints by failover group and by local or remote zone, because later layers
+ * choose between those. Each element is a hash, with the endpoint's index in the lower bits.
  */
 function partsOf(
   candidates: readonly Candidate[],
@@ -77,14 +77,12 @@ function partsOf(
 ): readonly (readonly number[])[] {
   const parts: number[][] = [];
   for (let place = 0; place < candidates.length; place++) {
-    const candidate = candidates[place]!;
-    const { id, tags, zone: own } = candidate.instance;
+    const { id, tags, zone: own } = candidates[place]!.instance;
     const isNear = zone !== '' && own === zone;
-    const kind =
-      (isNear ? 1 : 0) + (candidate.weight > 0 ? 2 : 0) + (isInService(candidate) ? 4 : 0);
     const group = failover.length === 0 ? 0 : failover.indexOf(tags.role ?? '') + 1;
-    parts[group * 8 + kind] ??= [];
-    parts[group * 8 + kind]!.push(hash32(id, caller) * PLACES + place);
+    const part = group * 2 + (isNear ? 1 : 0);
+    parts[part] ??= [];
+    parts[part]!.push(hash32(id, caller) * PLACES + place);
   }
   return parts.filter((part) => part !== undefined);
 }

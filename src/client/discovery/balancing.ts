@@ -1,10 +1,11 @@
 /**
- * Who is picked from a view: what is known of the instances by the roll and by using them, put through the layers
- * (groups, health, zones) to a policy. Pickers are made when one is needed and something has changed; a pick between
- * two changes touches nothing but the policy.
+ * Picks an instance for each call. `route` selects the endpoints for the pick's filter; the client's
+ * own layers (subset, failover groups, health, zones) narrow them, and a policy picks one. Pickers
+ * are built on first use after a change, so a pick between two changes runs only the policy.
  */
 import { passes } from '../../roll/filter.js';
-import { isInShare, isOfNew, sidesOf, stageOf } from '../../roll/split.js';
+import { isRoutable, route } from '../../roll/routing.js';
+import { isInShare, isOfNew, stageOf } from '../../roll/split.js';
 import { nameLimit, resultOf } from '../../types/call-errors.js';
 import { CallTimes } from '../../types/call-times.js';
 import { PICK_KINDS_MAX } from '../../types/client-limits.js';
@@ -119,10 +120,11 @@ export class Balancing {
     };
   }
 
-  /** Those that may be picked, in the order of joining. */
+  /** Sets all instances of the view, in registration order. */
   setInstances(instances: readonly Instance[]): void {
-    this.#candidates.replace(instances);
-    this.#health.retain(instances, this.nowMs());
+    const routable = instances.filter(isRoutable);
+    this.#candidates.replace(routable);
+    this.#health.retain(routable, this.nowMs());
     this.#forget();
     this.#arm();
   }
@@ -307,15 +309,16 @@ export class Balancing {
   #layersFor({ filter, isNew, without }: Wanted): Layered {
     const { subset, split } = this.#terms;
     const all = this.#candidates.judgedBy(this.#health, this.nowMs(), this.#avoided);
-    const fit = filter ? all.filter(({ instance }) => passes(instance, filter)) : all;
-    const narrow = (some: readonly Candidate[]): readonly Candidate[] => {
+    const { instances } = this.#candidates;
+    const matching = filter ? instances.filter((instance) => passes(instance, filter)) : instances;
+    const { endpoints, sides } = route(matching, split);
+    const narrow = (routed: readonly Instance[]): readonly Candidate[] => {
+      const some = candidatesFor(routed, all);
       const left = without?.size ? some.filter(({ instance }) => !without.has(instance.id)) : some;
       return subset === 0 ? left : subsetOf(left, this.#terms, this.#host.caller());
     };
-    const sides = split && sidesOf(fit, split, ({ instance }) => instance);
-    if (sides === undefined) return choose(narrow(fit), this.#terms);
+    if (sides === undefined) return choose(narrow(endpoints), this.#terms);
     if (!isNew) return choose(narrow(sides.old), this.#terms);
-    if (this.#isNewWhole) return choose(narrow(sides.new), this.#terms);
     return chooseNew(narrow(sides.new), narrow(sides.old), this.#terms);
   }
 
@@ -361,6 +364,18 @@ export class Balancing {
     const { service, time } = this.#host;
     this.#host.tell({ time: time.wallMs(), service, id, type, reason });
   }
+}
+
+/** Returns the candidates of `instances`, which must be a subsequence of the instances of `all`. */
+function candidatesFor(
+  instances: readonly Instance[],
+  all: readonly Candidate[],
+): readonly Candidate[] {
+  if (instances.length === all.length) return all;
+  const found: Candidate[] = [];
+  for (const candidate of all)
+    if (candidate.instance === instances[found.length]) found.push(candidate);
+  return found;
 }
 
 /** What came of it. */
@@ -474,6 +489,10 @@ class Candidates {
   readonly loads = new Loads();
   #instances: readonly Instance[] = [];
   #all: readonly Candidate[] = [];
+
+  get instances(): readonly Instance[] {
+    return this.#instances;
+  }
 
   /** In the order of joining. */
   replace(instances: readonly Instance[]): void {

@@ -2,9 +2,10 @@
  * A live view of one service in memory, and picks from it that cost no network. What is known of the
  * service and how far that can be trusted is `known-roll.ts`; here is who is picked from it, and who follows it.
  */
+import { isRoutable } from '../../roll/routing.js';
 import { SILENT } from '../../roll/view.js';
 import { RollcallError } from '../../types/errors.js';
-import type { Instance } from '../../types/instance.js';
+import { type Instance, isHealthy } from '../../types/instance.js';
 import type { Random } from '../../types/ports.js';
 import {
   checkOptions,
@@ -195,8 +196,7 @@ export class ServiceDiscovery implements api.Discovery {
   get #current(): Balancing {
     if (this.#isChanged) {
       this.#isChanged = false;
-      const { instances, settings = SILENT } = this.#known;
-      this.#balancing.setInstances(pickable(instances, settings));
+      this.#balancing.setInstances(this.#known.instances);
     }
     return this.#balancing;
   }
@@ -226,22 +226,15 @@ export class ServiceDiscovery implements api.Discovery {
     const { problem } = this.#known.sets.value;
     if (problem !== undefined) return problem;
     if (signal?.aborted === true) return aborted(signal);
-    const up = this.instances.filter(isUp).length;
-    return this.#host.late(`${this.service}: ${up} of ${min} instances are UP`);
+    return this.#host.late(`${this.service}: ${whyNotReady(this.instances, min)}`);
   }
 }
 
-function isUp({ state }: Instance): boolean {
-  return state === 'UP';
-}
-
-/** Those that are UP; all of them when so few are that those would be overrun. */
-function pickable(
-  instances: readonly Instance[],
-  { minimumHealthy }: api.ServiceSettingsView,
-): readonly Instance[] {
-  const up = instances.filter(isUp);
-  return up.length * 100 < minimumHealthy * instances.length ? instances : up;
+function whyNotReady(instances: readonly Instance[], min: number): string {
+  const up = `${instances.filter(isHealthy).length} of ${min} instances are UP`;
+  const suspects = instances.filter(({ suspect }) => suspect).length;
+  if (suspects === 0) return up;
+  return `${up}, not counting ${suspects} listed as suspect (timed out, or restored from a backup); to call suspects, use ready({ min: 0 })`;
 }
 
 function whyNone({ instances: known, state }: api.InstanceSet): string {
@@ -251,13 +244,13 @@ function whyNone({ instances: known, state }: api.InstanceSet): string {
       : 'no instance is registered';
   const states = new Set(known.map(({ state }) => state));
   // With one that is UP, it is the caller's own conditions that leave nobody.
-  const shown = states.has('UP') ? '' : `: ${[...states].join(', ')}`;
+  const shown = known.some(isRoutable) ? '' : `: ${[...states].join(', ')}`;
   return `none of ${known.length} known instances can be used${shown}`;
 }
 
 function isReady({ instances, state }: api.InstanceSet, min: number): boolean {
   const isThere = state !== 'PENDING' && state !== 'CLOSED';
-  return isThere && instances.filter(isUp).length >= min;
+  return isThere && instances.filter(isHealthy).length >= min;
 }
 
 /** Nothing comes of waiting, or not before somebody changes the rules. */

@@ -74,7 +74,6 @@ export function balancingTerms(
     ...own,
     subset: KEYED_POLICIES.includes(policy) ? 0 : own.subset,
     split: splitOf(settings),
-    panicPercent: Math.max(own.panicPercent, settings.minimumHealthy),
     failover: failoverOf(balancing, fields),
     boundedLoad: boundedLoadOf(balancing, fields),
     ejection: group('ejection', EJECTION, balancing.ejection, fields),

@@ -30,12 +30,6 @@ export function byId(instances: readonly Instance[]): Map<string, Instance> {
   return new Map(instances.map((instance) => [instance.id, instance]));
 }
 
-export function upCountOf(instances: readonly Instance[]): number {
-  let count = 0;
-  for (const { state } of instances) if (state === 'UP') count++;
-  return count;
-}
-
 /** Neither left and come back, nor taken over by another process. */
 export function isSameServer(a: Instance, b: Instance | undefined): boolean {
   if (a.createRevision !== b?.createRevision || a.incarnation !== b.incarnation) return false;

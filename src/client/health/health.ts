@@ -10,7 +10,7 @@ import type { Random } from '../../types/ports.js';
 import type { BreakerState, HealthEvent, InstanceHealth } from '../api/balancing.js';
 import type { BalancingTerms } from '../balancers/terms.js';
 import { type Breaker, type BreakerChange, Breakers, ROUNDING_MS } from './breaker.js';
-import { byId, type Difference, differenceOf, isSameServer, upCountOf } from './difference.js';
+import { byId, type Difference, differenceOf, isSameServer } from './difference.js';
 import { createTrack, Ejections, type Track } from './ejection.js';
 
 export type HealthTerms = Pick<
@@ -144,12 +144,12 @@ export class Health {
 
   // ---- Lists and terms ----
 
-  /** `instances`: all there are, each id once. Those of the first list are no newcomers. */
+  /** `instances`: the routable ones, each id once. Slow start skips those of the first list. */
   retain(instances: readonly Instance[], nowMs: number): void {
     const isFirst = this.#instances === undefined;
     const difference = differenceOf(this.#instances ?? [], instances);
     this.#instances = instances;
-    this.#upCount += upCountOf(difference.after) - upCountOf(difference.before);
+    this.#upCount = instances.length;
     const { renewed, lost } = this.#records.retain(instances, difference);
     for (const record of renewed) this.#renew(record, nowMs);
     for (const record of lost) this.#forget(record, nowMs);
@@ -296,10 +296,8 @@ class Warmth {
     const gone = byId(before);
     for (const instance of after) {
       const former = gone.get(instance.id);
-      if (instance.state !== 'UP') continue;
       gone.delete(instance.id);
-      const wasUp = former?.state === 'UP' && isSameServer(instance, former);
-      if (!wasUp) this.#warming.set(instance.id, nowMs);
+      if (!isSameServer(instance, former)) this.#warming.set(instance.id, nowMs);
     }
     for (const id of gone.keys()) this.#warming.delete(id);
     this.#arm(Math.min(this.#nextStepMs, nowMs + STEP_MS));
@@ -385,7 +383,7 @@ export class Records {
       const record = this.#byId.get(instance.id);
       if (record === undefined) continue;
       record.isListed = true;
-      record.isUp = instance.state === 'UP';
+      record.isUp = true;
       if (former !== undefined && !isSameServer(instance, former)) renewed.push(record);
     }
     const lost = this.#lose(gone.keys());

@@ -21,7 +21,11 @@ test('calls that a panic sends past the probes of a breaker end like others', as
       counted: () => {},
       failed: () => {},
     },
-    balancingTerms({ balancing: { ejection: false, breaker: { callsMin: 10 } } }, SILENT, ''),
+    balancingTerms(
+      { balancing: { ejection: false, breaker: { callsMin: 10 }, panicPercent: 50 } },
+      SILENT,
+      '',
+    ),
   );
   const list = instances(5);
   balancing.setInstances(list);
@@ -102,7 +106,7 @@ test('a leader that is tried out gets its probes, and whoever stood in for it th
 });
 
 test('what is tried again goes to whoever is known to be well, in a panic too', () => {
-  const { balancing, take } = shutOff(3, ['i0', 'i1']);
+  const { balancing, take } = shutOff(3, ['i0', 'i1'], { panicPercent: 50 });
   expect(balancing.summary.isPanic).toBe(true);
   expect(new Set(take(50).ids).size).toBe(3);
   expect(new Set(take(50, 2).ids)).toEqual(new Set(['i2']));
@@ -147,4 +151,34 @@ test('while two of three hang, few calls go there, and none fails that may be do
   expect(hung.length).toBeLessThan(75);
   expect(hung.filter((attempt) => attempt > 1)).toEqual([]);
   balancing.close();
+});
+
+/** Sends 101 calls, one at a time, after the breakers of two hung instances of three have opened. */
+async function failuresWithTwoHung(options: BalancingOptions): Promise<number> {
+  const { balancing, time } = shutOff(3, ['i1', 'i2'], {
+    ...options,
+    breaker: { callsMin: 10, openMs: 120_000 },
+  });
+  const acquire = (wanted: AcquireOptions) => balancing.acquire(wanted)!;
+  const send = ({ id }: { readonly id: string }) =>
+    id === 'i0' ? Promise.resolve() : new Promise<void>(() => {});
+  let failures = 0;
+  for (let i = 0; i < 101; i++) {
+    const call = runPicked({ time, acquire, attemptsMax: 3 }, send, { timeoutMs: 200 });
+    const ended = call.catch(() => failures++);
+    await time.advance(250);
+    await ended;
+  }
+  balancing.close();
+  return failures;
+}
+
+describe('with two of three instances hung', () => {
+  test('no call fails by default once their breakers are open', async () => {
+    expect(await failuresWithTwoHung({})).toBe(0);
+  });
+
+  test('panicPercent 50 sends them a share of the calls', async () => {
+    expect(await failuresWithTwoHung({ panicPercent: 50 })).toBeGreaterThan(15);
+  });
 });

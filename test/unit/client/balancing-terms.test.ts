@@ -12,7 +12,7 @@ describe('how a view balances', () => {
   test('has a default for everything', () => {
     expect(resolved({})).toMatchObject({
       ...{ policy: 'p2c', zone: 'here', overprovisioning: 140, failover: undefined },
-      ...{ slowStartMs: 0, panicPercent: 50, boundedLoad: 125 },
+      ...{ slowStartMs: 0, panicPercent: 0, boundedLoad: 125 },
       ejection: { consecutiveErrors: 5, baseMs: 30_000, maxPercent: 10, deviations: 1.9 },
       breaker: { callsMin: 20, failurePercent: 50, slowMs: Infinity, openMs: 5_000, probes: 3 },
       limits: { requestsMax: 1024 },
@@ -43,9 +43,9 @@ describe('how a view balances', () => {
     ).toBeUndefined();
   });
 
-  test('panics no later than the service has it', () => {
+  test('has a panic threshold that is independent of minimumHealthy', () => {
     const settings = { ...SILENT, minimumHealthy: 80 };
-    expect(balancingTerms({}, settings, '').panicPercent).toBe(80);
+    expect(balancingTerms({}, settings, '').panicPercent).toBe(0);
   });
 
   test('has no subset with a policy by key, whoever named either', () => {

@@ -76,7 +76,7 @@ describe('an instance that fails', () => {
 test('a service of which too few are fit is used whole, and says so', () => {
   const ejection = { maxPercent: 100 };
   const { call, picks, events, balancing } = setUp(
-    { balancing: { ejection, breaker: false } },
+    { balancing: { ejection, breaker: false, panicPercent: 50 } },
     ...ABC,
   );
   for (const id of ['a', 'b']) for (let i = 0; i < 5; i++) call('error', { id });
@@ -224,7 +224,7 @@ describe('a subset', () => {
 });
 
 test('who is avoided is picked only when too few others are left, until nobody wants that any more', () => {
-  const { balancing, picks } = setUp({}, ...ABC);
+  const { balancing, picks } = setUp({ balancing: { panicPercent: 50 } }, ...ABC);
   const avoided = [balancing.avoid('a'), balancing.avoid('a')];
   expect(picks(100)).toEqual(new Set(['b', 'c']));
   avoided[0]![Symbol.dispose]();

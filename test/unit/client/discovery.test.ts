@@ -10,6 +10,7 @@ import type * as wire from '../../../src/gen/index.js';
 import { RollcallError } from '../../../src/types/errors.js';
 import { asRevision } from '../../../src/types/ids.js';
 import type { InstanceState } from '../../../src/types/instance.js';
+import { suspect, timedOut } from '../../support/client/known-setup.js';
 import { firstChoice, settle, TestTime } from '../../support/client/test-time.js';
 import { errorWith } from '../../support/errors.js';
 import { instanceNode } from '../../support/instance.js';
@@ -252,6 +253,17 @@ describe('whoever waits for it', () => {
     });
     await time.advance(5);
     await missed;
+  });
+
+  test('does not count suspects, and names them at the deadline', async () => {
+    const { discovery, watch, time } = setUp();
+    watch.receive(snapshot(5, [timedOut('a'), timedOut('b'), suspect('c')]));
+    const missed = expect(discovery.ready({ timeoutMs: 5 })).rejects.toEqual(
+      errorWith('TIMEOUT', '0 of 1', '3 listed as suspect'),
+    );
+    await time.advance(5);
+    await missed;
+    expect((await discovery.ready({ min: 0 })).pick().suspect).toBe(true);
   });
 
   test('is told when the watch is refused', async () => {

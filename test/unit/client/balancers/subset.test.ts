@@ -119,22 +119,19 @@ describe('who cannot serve fills no place', () => {
   const list = candidates(100);
   const own = called(list, { subset: 3 });
 
-  test.each<[string, Partial<Candidate>, Partial<Instance>]>([
-    ['is ejected, or shut off', { isUsable: false }, {}],
-    ['is DOWN', {}, { state: 'DOWN' }],
-    ['starts', {}, { state: 'STARTING' }],
-    ['drains', {}, { state: 'DRAINING' }],
-    ['is a suspect', {}, { suspect: true }],
-    ['has the weight 0', { weight: 0 }, {}],
-  ])('who %s', (_, found, told) => {
-    const ill = list.map((each) =>
-      each.instance.id === own[1]
-        ? { ...each, ...found, instance: { ...each.instance, ...told } }
-        : each,
-    );
-    const now = called(ill, { subset: 3 });
+  test('an ejected endpoint is replaced by the next one', () => {
+    const now = called(without(list, [own[1]!]), { subset: 3 });
     expect(now).toHaveLength(3);
     expect(own.filter((id) => now.includes(id))).toEqual([own[0], own[2]]);
+  });
+
+  test('a suspect keeps its place', () => {
+    expect(
+      called(
+        candidates(100, (i) => (`i${i}` === own[1] ? { suspect: true } : {})),
+        { subset: 3 },
+      ),
+    ).toEqual(own);
   });
 
   test('who is tried out is called besides', () => {
@@ -158,13 +155,13 @@ describe('who cannot serve fills no place', () => {
 });
 
 describe('a service of which all fail', () => {
-  test('is not tried one after the other: a caller knows twice its subset, and then panics', () => {
+  test.each([0, 50])('is searched up to twice the subset, at panicPercent %i', (panicPercent) => {
     const list = candidates(1_000);
     const found = new Set<string>();
-    let now = layered(list);
+    let now = layered(list, { panicPercent });
     for (let round = 0; round < 50; round++) {
       for (const { instance: each } of now.picks) found.add(each.id);
-      now = layered(without(list, [...found]));
+      now = layered(without(list, [...found]), { panicPercent });
     }
     expect(now.isPanic).toBe(true);
     expect(found.size).toBe(40);

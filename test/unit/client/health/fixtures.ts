@@ -1,5 +1,4 @@
 /** Instances, terms and randomness for the tests of health and layers. */
-import fc from 'fast-check';
 import type {
   BreakerTerms,
   EjectionTerms,
@@ -75,5 +74,3 @@ export function fail(
 ): void {
   for (let i = 0; i < times; i++) call(health, id, { at, result: 'error' });
 }
-
-export const anyState = fc.constantFrom('STARTING', 'UP', 'UP', 'UP', 'DRAINING', 'DOWN' as const);

@@ -6,7 +6,6 @@ import { asRevision } from '../../../../src/types/ids.js';
 import type { Instance } from '../../../../src/types/instance.js';
 import { instance } from '../../../support/instance.js';
 import {
-  anyState,
   BREAKER,
   call,
   EJECTION,
@@ -84,9 +83,8 @@ describe('an ejected instance', () => {
     `);
   });
 
-  test('is never the only one that is UP', () => {
-    const [a, b] = instances(2) as [Instance, Instance];
-    const { health } = openBook({ ejection: EJECTION }, [a, { ...b, state: 'DOWN' }]);
+  test('is never the only one', () => {
+    const { health } = openBook({ ejection: EJECTION }, instances(1));
     fail(health, 'i0', { at: 0 });
     expect(health.isUsable('i0')).toBe(true);
   });
@@ -271,7 +269,7 @@ const anyAct = fc.record({
   act: fc.constantFrom('fail', 'fail', 'succeed', 'begin', 'end', 'list', 'renew' as const),
   which: fc.nat(11),
   many: fc.nat(12),
-  states: fc.array(anyState, { minLength: 12, maxLength: 12 }),
+  listed: fc.array(fc.boolean(), { minLength: 12, maxLength: 12 }),
 });
 
 test('whatever happens, no more are ejected than may be, and what is due is done when it is due', () => {
@@ -285,7 +283,7 @@ test('whatever happens, no more are ejected than may be, and what is due is done
       );
       const began: { id: string; atMs: number }[] = [];
       let nowMs = 0;
-      for (const { passes, act, which, many, states } of acts) {
+      for (const { passes, act, which, many, listed } of acts) {
         nowMs += passes;
         health.pass(nowMs);
         expect(health.nextDueMs()).toBeGreaterThan(nowMs);
@@ -298,17 +296,14 @@ test('whatever happens, no more are ejected than may be, and what is due is done
           const [ended] = began.splice(which % began.length, 1);
           health.end(ended!.id, many > 6 ? 'error' : 'ok', nowMs - ended!.atMs, nowMs);
         } else if (act === 'list') {
-          list = instances(12).flatMap((each, i) =>
-            i % (many + 1) === 0 && i > 0 ? [] : [{ ...each, state: states[i]! }],
-          );
+          list = instances(12).filter((_, i) => listed[i] && (i === 0 || i % (many + 1) !== 0));
           health.retain(list, nowMs);
         } else if (act === 'renew') {
           list = list.map((each) => (each.id === id ? successor(each) : each));
           health.retain(list, nowMs);
         }
-        const up = list.filter(({ state }) => state === 'UP');
-        const out = up.filter((each) => health.stateOf(each.id, nowMs).ejectedForMs > 0);
-        expect(out.length).toBeLessThanOrEqual(outMax(up.length, maxPercent));
+        const out = list.filter((each) => health.stateOf(each.id, nowMs).ejectedForMs > 0);
+        expect(out.length).toBeLessThanOrEqual(outMax(list.length, maxPercent));
         for (const each of list) {
           const { breaker, ejectedForMs } = health.stateOf(each.id, nowMs);
           expect(health.isUsable(each.id)).toBe(breaker !== 'OPEN' && ejectedForMs === 0);

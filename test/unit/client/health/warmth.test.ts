@@ -33,14 +33,6 @@ describe('slow start', () => {
     expect(health.warmth('a', 1_000)).toBe(1);
   });
 
-  test('begins when an instance becomes UP, not when it joins', () => {
-    const health = opened(a);
-    health.retain([a, { ...b, state: 'STARTING' }], 1_000);
-    expect(health.nextDueMs()).toBe(Infinity);
-    health.retain([a, b], 9_000);
-    expect(health.warmth('b', 11_000)).toBe(0.2);
-  });
-
   test('begins again for another server under the same id', () => {
     const health = opened(a, b, c);
     health.retain([a, successor(b), { ...c, incarnation: asRevision(9) }], 0);

@@ -9,7 +9,6 @@ import {
 import { Loads } from '../../../../src/client/balancers/loads.js';
 import type { Instance } from '../../../../src/types/instance.js';
 import { instance } from '../../../support/instance.js';
-import { anyState } from '../health/fixtures.js';
 
 const TERMS: LayerTerms = {
   failover: undefined,
@@ -30,15 +29,11 @@ function candidate(
   return { instance: found, load: loads.loadOf(id), weight: found.weight, isUsable, isOnTrial };
 }
 
-/** "a!": found unfit. "a?": a suspect. "a:DOWN": its state. */
+/** "a!": found unhealthy. "a?": a suspect. "a?!": both. */
 function list(...names: string[]): Candidate[] {
   return names.map((name) => {
-    const [, id = '', mark, state = 'UP'] = /^(\w+)([!?]?)(?::(\w+))?$/.exec(name)!;
-    const suspicion = mark === '?' ? { suspect: true as const } : {};
-    return candidate(id, {
-      ...{ isUsable: mark !== '!', state: state as Instance['state'] },
-      ...suspicion,
-    });
+    const suspicion = name.includes('?') ? { suspect: true as const } : {};
+    return candidate(name[0]!, { isUsable: !name.includes('!'), ...suspicion });
   });
 }
 
@@ -67,27 +62,17 @@ describe('panic', () => {
     ['nobody from nobody', [], 50, '', false],
     ['the only one', ['a'], 50, 'a', false],
     ['the fit, when they are enough', ['a', 'b!', 'c', 'd!'], 50, 'a c', false],
-    [
-      'all that are UP, when the fit are too few',
-      ['a', 'b!', 'c!', 'd:DRAINING'],
-      50,
-      'a b c',
-      true,
-    ],
-    ['all that are UP, when none is fit', ['a!', 'b!', 'c:DOWN'], 50, 'a b', true],
-    ['none that is DOWN, while enough are UP', ['a', 'b!', 'c!', 'd:DOWN'], 50, 'a b c', true],
-    ['those that are DOWN too, when too few are UP', ['a', 'b:DOWN', 'c:DOWN'], 50, 'a b c', true],
-    ['the DOWN, when nobody is UP', ['a:DOWN', 'b:DRAINING', 'c:STARTING'], 50, 'a', true],
-    ['anybody, when all start or drain', ['a:DRAINING', 'b:STARTING'], 50, 'a b', true],
-    ['the fit, however many start or drain', ['a', 'b:STARTING', 'c:DRAINING'], 50, 'a', false],
+    ['all, when the fit are too few', ['a', 'b!', 'c!'], 50, 'a b c', true],
+    ['all, when none is fit', ['a!', 'b!'], 50, 'a b', true],
     ['the last fit one, where there is no panic', ['a', 'b!', 'c!', 'd!'], 0, 'a', false],
-    ['all that are UP even there, when none is fit', ['a!', 'b!', 'c:DOWN'], 0, 'a b', true],
-    ['nobody there, when nobody is UP', ['a:DOWN', 'b:DRAINING'], 0, '', false],
+    ['all even there, when none is fit', ['a!', 'b!'], 0, 'a b', true],
     ['all, when all must be fit', ['a', 'b', 'c!'], 100, 'a b c', true],
-    ['those who claimed their places, when they are enough', ['a?', 'b', 'c'], 50, 'b c', false],
-    ['suspects too, when those are too few', ['a?', 'b', 'c?', 'd!'], 50, 'a b c', false],
-    ['suspects alone, when there is nobody else', ['a?', 'b!', 'c:DOWN'], 0, 'a', false],
-    ['nobody that drains, whatever else is found', ['a', 'b', 'c:DRAINING'], 100, 'a b', false],
+    ['a suspect like any other endpoint', ['a?', 'b', 'c'], 100, 'a b c', false],
+    ['no failing suspect beside a healthy one', ['a', 'b?!', 'c?!', 'd?!'], 50, 'a', false],
+    ['all, if only suspects reach the threshold', ['a?', 'b?', 'c?', 'd!'], 50, 'a b c d', true],
+    ['a working suspect before an ejected instance', ['a?', 'b!'], 0, 'a', false],
+    ['the working suspects, when all are suspects', ['a?', 'b?!', 'c?!'], 50, 'a', false],
+    ['all suspects, when all of them fail', ['a?!', 'b?!'], 0, 'a b', true],
   ])('chooses %s', (_, names, panicPercent, ids, isPanic) => {
     expect(chosen(list(...names), { panicPercent })).toMatchObject({ ids, isPanic });
   });
@@ -99,17 +84,11 @@ describe('failover by place', () => {
   test.each([
     ['the first that is fit, alone', ['a', 'b'], 'a', 'a'],
     ['a suspect in its place: a claim by others moves no primary', ['a?', 'b'], 'a', 'a'],
-    ['the next one otherwise', ['a!', 'b:DRAINING', 'c', 'd'], 'c', 'c'],
-    ['all that are UP when none is fit', ['a!', 'b!', 'c:DOWN'], 'a b', ''],
+    ['the next one otherwise', ['a!', 'b!', 'c', 'd'], 'c', 'c'],
+    ['all when none is fit', ['a!', 'b!'], 'a b', ''],
     ['nobody from nobody', [], '', ''],
   ])('chooses %s', (_, names, ids, tier) => {
     expect(chosen(list(...names), { failover })).toMatchObject({ ids, tier });
-  });
-
-  test('passes over one of weight 0, unless all are', () => {
-    const [a, b] = [candidate('a', { weight: 0 }), candidate('b')];
-    expect(chosen([a, b], { failover }).ids).toBe('b');
-    expect(chosen([a, candidate('c', { weight: 0 })], { failover }).ids).toBe('a');
   });
 });
 
@@ -135,9 +114,8 @@ describe('failover by role', () => {
     expect(found).toMatchObject({ ids: 'r s t', tier: 'replica', isPanic: true });
   });
 
-  test('is not left without anybody where panic is off and nobody with a role is UP', () => {
-    const down = { ...primary, instance: { ...primary.instance, state: 'DOWN' as const } };
-    expect(chosen([down, unfit(other)], { failover, panicPercent: 0 }).ids).toBe('o');
+  test('uses an unhealthy endpoint without a role when no other is left', () => {
+    expect(chosen([unfit(other)], { failover, panicPercent: 0 }).ids).toBe('o');
   });
 });
 
@@ -146,10 +124,6 @@ describe('weights', () => {
     chosen(given.map((weight, i) => candidate(`i${i}`, { weight }))).picks.map(
       ({ instance: { id }, weight }) => [id, weight] as const,
     );
-
-  test('that are no weights count as 0, and 0 is not picked', () => {
-    expect(weights(Number.NaN, -1, 0, Number.NEGATIVE_INFINITY, 7)).toEqual([['i4', 7]]);
-  });
 
   test('without bound are bounded, and the smallest is not nothing', () => {
     const found = weights(1e9, Number.POSITIVE_INFINITY, Number.MIN_VALUE, 1);
@@ -171,7 +145,6 @@ describe('weights', () => {
 const anyCandidates = fc
   .array(
     fc.record({
-      state: anyState,
       isUsable: fc.boolean(),
       weight: fc.oneof(fc.double(), fc.nat(200), fc.constant(0)),
       zone: fc.constantFrom('', 'here', 'there', 'else'),
@@ -187,36 +160,19 @@ const anyTerms: fc.Arbitrary<LayerTerms> = fc.record({
   overprovisioning: fc.constantFrom(100, 140, 1_000),
 });
 
-test('somebody is picked while anybody is UP, each once, and with a weight that can be used', () => {
+test('somebody is picked while there is an endpoint, each once, and with a weight that can be used', () => {
   fc.assert(
     fc.property(anyCandidates, anyTerms, (candidates, terms) => {
       const { picks, spare, isPanic } = choose(candidates, terms);
-      const isAnyUp = candidates.some(({ instance: { state } }) => state === 'UP');
-      if (isAnyUp || (candidates.length > 0 && terms.panicPercent > 0)) {
-        expect(picks.length).toBeGreaterThan(0);
-      }
+      expect(picks.length > 0).toBe(candidates.length > 0);
       const all = [...picks, ...spare];
       expect(new Set(all.map(({ instance: { id } }) => id)).size).toBe(all.length);
       for (const { instance: found, load, weight } of all) {
         expect(weight > 0 && Number.isFinite(weight)).toBe(true);
         expect(load).toBe(loads.loadOf(found.id));
         const isFit = candidates.find((each) => each.instance === found)!.isUsable;
-        if (!isPanic) expect(isFit && found.state === 'UP').toBe(true);
+        if (!isPanic) expect(isFit).toBe(true);
       }
-    }),
-  );
-});
-
-test('who is not UP is picked only when too few are', () => {
-  fc.assert(
-    fc.property(anyCandidates, anyTerms, (candidates, { panicPercent, ...terms }) => {
-      const { picks } = choose(candidates, { ...terms, failover: undefined, panicPercent });
-      const count = (state: Instance['state']): number =>
-        candidates.filter((each) => each.instance.state === state).length;
-      const [up, down] = [count('UP'), count('DOWN')];
-      const states = new Set(picks.map(({ instance: { state } }) => state));
-      if (states.has('DOWN')) expect(up * 100).toBeLessThan(panicPercent * (up + down));
-      if (states.has('DRAINING') || states.has('STARTING')) expect(up + down).toBe(0);
     }),
   );
 });

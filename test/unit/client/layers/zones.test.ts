@@ -87,24 +87,13 @@ describe('zones', () => {
     expect(shares(layered(told).picks).here).toBeCloseTo(0.35, 12);
   });
 
-  test('do not miss those that start or drain: the near ones bear what they bore', () => {
-    const told = [...many('here', 2), ...many('there', 2)];
-    const starting = candidates(many('here', 8)).map((each, i) => ({
-      ...each,
-      instance: { ...each.instance, id: `s${i}`, state: 'STARTING' as const },
-    }));
-    const terms = { zone: 'here', overprovisioning: 140, failover: undefined, panicPercent: 50 };
-    const found = choose([...candidates(told), ...starting], terms);
-    expect(shares(found.picks)).toEqual({ here: 1 });
-  });
-
   test('hold for a last resort too', () => {
-    const draining = candidates([...many('here', 1), ...many('there', 2)]).map((each) => ({
+    const ejected = candidates([...many('here', 1), ...many('there', 2)]).map((each) => ({
       ...each,
-      instance: { ...each.instance, state: 'DRAINING' as const },
+      isUsable: false,
     }));
     const terms = { zone: 'here', overprovisioning: 100, failover: undefined, panicPercent: 50 };
-    expect(shares(choose(draining, terms).picks)).toEqual({ here: 1 });
+    expect(shares(choose(ejected, terms).picks)).toEqual({ here: 1 });
   });
 
   test('may be a thousand, of twenty thousand instances', () => {
@@ -120,7 +109,10 @@ describe('zones', () => {
   test('have the shares of the formula', () => {
     const one = fc.record({
       zone: fc.constantFrom('here', 'there', 'else', ''),
-      weight: fc.oneof(fc.nat(1_000), fc.double({ min: 1e-3, max: 1e5, noNaN: true })),
+      weight: fc.oneof(
+        fc.integer({ min: 1, max: 1_000 }),
+        fc.double({ min: 1e-3, max: 1e5, noNaN: true }),
+      ),
       isUsable: fc.boolean(),
     });
     fc.assert(
@@ -130,7 +122,7 @@ describe('zones', () => {
         (told, over) => {
           const sum = (some: readonly Told[]): number =>
             some.reduce((total, { weight = 0 }) => total + weight, 0);
-          const fit = told.filter(({ isUsable, weight }) => isUsable && weight > 0);
+          const fit = told.filter(({ isUsable }) => isUsable);
           const near = fit.filter(({ zone }) => zone === 'here');
           const far = fit.filter(({ zone }) => zone !== 'here');
           fc.pre(fit.length > 0);

@@ -1,0 +1,118 @@
+/** The SDK picks only among the endpoints that `route` selects, whatever its own layers find. */
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { Balancing } from '../../../src/client/discovery/balancing.js';
+import { balancingTerms } from '../../../src/client/discovery/terms.js';
+import type { BalancingOptions, PickOptions } from '../../../src/client/index.js';
+import { fieldsOf } from '../../../src/roll/split.js';
+import { SILENT } from '../../../src/roll/view.js';
+import type { Instance } from '../../../src/types/instance.js';
+import { TestTime } from '../../support/client/test-time.js';
+import { instance } from '../../support/instance.js';
+import { seeded } from './balancers/support.js';
+
+type Fields = Partial<Instance>;
+
+const NEW: Fields = { tags: { v: '2' } };
+const SUSPECT: Fields = { suspect: true };
+const RESTORED: Fields = { suspect: true, restored: true };
+
+/** The instances are named a, b, c and so on. */
+function listOf(fields: readonly Fields[]): Instance[] {
+  return fields.map((each, i) => instance({ id: String.fromCharCode(97 + i), ...each }));
+}
+
+function setUp(fields: readonly Fields[], options: BalancingOptions = {}, splitWeight?: number) {
+  const time = new TestTime();
+  const ignore = () => {};
+  const host = { service: 's', time, random: seeded(), caller: () => 0 };
+  const split =
+    splitWeight === undefined
+      ? {}
+      : fieldsOf({ tag: 'v', value: '2', weight: splitWeight, seed: '1' });
+  const settings = { ...SILENT, minimumHealthy: 100, fields: split };
+  const balancing = new Balancing(
+    { ...host, tell: ignore, counted: ignore, failed: ignore },
+    balancingTerms({ balancing: options }, settings, ''),
+  );
+  onTestFinished(() => balancing.close());
+  balancing.setInstances(listOf(fields));
+  const picked = (wanted?: PickOptions): string => {
+    const ids = Array.from({ length: 200 }, () => balancing.pick(wanted)?.instance.id);
+    return [...new Set(ids)].sort().join('');
+  };
+  return { balancing, time, picked };
+}
+
+describe.each<BalancingOptions>([{}, { panicPercent: 100 }, { subset: 3 }])(
+  'with %j',
+  (options) => {
+    test.each<[string, Fields[], string]>([
+      ['only the instance that is UP', [{ state: 'DOWN' }, { state: 'DRAINING' }, {}], 'c'],
+      [
+        'nothing if none is UP',
+        [{ state: 'DOWN' }, { state: 'DRAINING' }, { state: 'STARTING' }],
+        '',
+      ],
+      ['no instance without a weight', [{ weight: 0 }, { weight: Number.NaN }, {}], 'c'],
+      ['all if all have weight 0', [{ weight: 0 }, { weight: 0 }], 'ab'],
+      ['a listed suspect beside healthy instances', [SUSPECT, {}, {}], 'abc'],
+      ['no drained suspect', [{ ...SUSPECT, state: 'DRAINING' }, SUSPECT], 'b'],
+      ['restored instances until half have registered', [RESTORED, RESTORED, {}], 'abc'],
+      ['no restored instance after half have registered', [RESTORED, {}], 'b'],
+    ])('a pick selects %s', (_, fields, ids) => {
+      expect(setUp(fields, options).picked()).toBe(ids);
+    });
+
+    test('an unhealthy endpoint is preferred to an instance that is no endpoint', () => {
+      const { balancing, picked } = setUp([{}, { weight: 0 }, { state: 'DOWN' }, NEW], options, 0);
+      using _ = balancing.avoid('a');
+      expect([picked(), picked({ exclude: ['a'] })]).toEqual(['a', '']);
+    });
+  },
+);
+
+test('a filter applies before the routing rule', () => {
+  expect(setUp([{}, { ...NEW, weight: 0 }], {}, 0).picked({ tags: { v: '2' } })).toBe('b');
+});
+
+test.each<[string, Fields[], number, string]>([
+  ['at 0 keeps calling the suspects of the old version', [SUSPECT, NEW], 0, 'a'],
+  ['at 100 falls back when the new version is down', [{}, { ...NEW, state: 'DOWN' }], 100, 'a'],
+  ['at 50 gives no share to a side with weight 0', [{}, { ...NEW, weight: 0 }], 50, 'a'],
+])('a split %s', (_, fields, weight, ids) => {
+  expect(setUp(fields, {}, weight).picked()).toBe(ids);
+});
+
+test('failover by place skips instances that are no endpoints', () => {
+  expect(
+    setUp([{ weight: 0 }, { state: 'DRAINING' }, {}, {}], { failover: 'place' }).picked(),
+  ).toBe('c');
+});
+
+test('starting instances do not make a zone spill over', () => {
+  const starting: Fields = { zone: 'here', state: 'STARTING' };
+  const fields = [{ zone: 'here' }, starting, starting, { zone: 'there' }];
+  expect(setUp(fields, { zone: 'here' }).picked()).toBe('a');
+});
+
+test('the only instance that is UP is not ejected', () => {
+  const { balancing } = setUp([{}, { state: 'DOWN' }]);
+  for (let i = 0; i < 5; i++) balancing.acquire()!.report('error');
+  expect(balancing.describe('a').ejectedForMs).toBe(0);
+});
+
+test('slow start begins when an instance becomes UP, not when it registers', async () => {
+  const { balancing, time } = setUp([{}], { slowStartMs: 10_000 });
+  balancing.setInstances(listOf([{}, { state: 'STARTING' }]));
+  await time.advance(8_000);
+  balancing.setInstances(listOf([{}, {}]));
+  await time.advance(2_000);
+  expect(balancing.describe('b').warmth).toBe(0.2);
+});
+
+test('an instance that becomes a suspect keeps its health record', () => {
+  const { balancing, picked } = setUp([{}, {}]);
+  for (let i = 0; i < 5; i++) balancing.acquire({ exclude: ['b'] })!.report('error');
+  balancing.setInstances(listOf([SUSPECT, SUSPECT]));
+  expect(picked()).toBe('b');
+});
