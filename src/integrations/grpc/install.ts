@@ -5,7 +5,8 @@
 import type { ChannelOptions, experimental, MethodConfig, ServiceConfig } from '@grpc/grpc-js';
 import * as ours from '@grpc/grpc-js';
 import type { Client, DiscoverOptions, Discovery, PickOptions } from '../../client/index.js';
-import { splitOf, unweighted } from '../../roll/split.js';
+import { effectiveEndpoints } from '../../roll/routing.js';
+import { splitOf } from '../../roll/split.js';
 import { isGrpcFault } from '../../types/call-errors.js';
 import { RollcallError } from '../../types/errors.js';
 import { checkNames, type NamesOf } from '../../types/options.js';
@@ -153,16 +154,21 @@ function createResolverClass(grpc: GrpcJs, follow: Follow, calls: CallTerms) {
 }
 
 function resultOf({ finding, policy, view }: RollNews, base: Base, calls: CallTerms): Result {
-  if ('unavailable' in finding) {
-    const config = configOf(base, [{ [ROLL_POLICY]: finding }]);
-    return { endpoints: [], config, note: finding.unavailable };
-  }
-  const { instances, note } = finding;
+  if ('unavailable' in finding) return unavailableResult(base, finding);
+  const { instances, routed, note } = finding;
   const config = balancingConfig(base, policy, { ...calls, view: view! });
-  // Policies of grpc-js know nothing of keys, or of weights.
   const isOurs = config.loadBalancingConfig.some((one) => ROLL_POLICY in one);
-  const called = isOurs ? instances : unweighted(instances, splitOf(view!.settings));
-  return { endpoints: called.map(endpointOf), config, note };
+  if (isOurs) return { endpoints: instances.map(endpointOf), config, note };
+  // The policies of grpc-js call every address that they get, and ignore weights.
+  const called = effectiveEndpoints(routed, splitOf(view!.settings), { maxWeight: 'none' });
+  if (called.length > 0) return { endpoints: called.map(endpointOf), config, note };
+  const unavailable = `no instance of ${view!.service} that receives traffic reports SERVING`;
+  return unavailableResult(base, { unavailable });
+}
+
+function unavailableResult(base: Base, finding: { readonly unavailable: string }): Result {
+  const config = configOf(base, [{ [ROLL_POLICY]: finding }]);
+  return { endpoints: [], config, note: finding.unavailable };
 }
 
 /** What a balancer can see of it; one that came back under its id may be another process. */

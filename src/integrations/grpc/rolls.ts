@@ -4,6 +4,8 @@
  */
 import type { ServiceConfig } from '@grpc/grpc-js';
 import type { Discovery, Instance, InstanceSet } from '../../client/index.js';
+import { isRoutable, route } from '../../roll/routing.js';
+import { splitOf } from '../../roll/split.js';
 
 export interface RollNews {
   readonly finding: Finding;
@@ -103,14 +105,14 @@ class ServiceRoll {
     if (this.#set === undefined) return;
     if (this.#health !== undefined) this.#ask(this.#health, this.#set);
     const isServing = (instance: Instance) => this.#health?.isServing(instance) ?? true;
-    const finding = findingOf(this.#service, this.#set, isServing);
+    const finding = findingOf(this.#discovery!, this.#set, isServing);
     if (finding !== undefined) this.#show(finding);
     else if (this.#set.state === 'CLOSED' && this.#news === undefined) this.#onSilence();
   }
 
   /** With a subset no others are asked, and who does not serve leaves his place to another. */
   #ask(health: Health, { instances }: InstanceSet): void {
-    const up = new Map(instances.filter(isUp).map((instance) => [instance.id, instance]));
+    const up = new Map(instances.filter(isRoutable).map((instance) => [instance.id, instance]));
     const view = this.#discovery!;
     if (view.subset === undefined) return health.follow([...up.values()]);
     for (const [id, avoided] of this.#avoided) {
@@ -153,7 +155,13 @@ export interface Result {
 }
 
 type Finding =
-  | { readonly instances: readonly Instance[]; readonly note: string }
+  | {
+      /** The instances to connect to. A pick by tag can select any of them. */
+      readonly instances: readonly Instance[];
+      /** Those of them that `route` selects without a filter. */
+      readonly routed: readonly Instance[];
+      readonly note: string;
+    }
   | { readonly unavailable: string };
 
 /**
@@ -161,7 +169,7 @@ type Finding =
  * stands, since losing the cluster alone never takes an address away.
  */
 function findingOf(
-  service: string,
+  { service, settings }: Discovery,
   set: InstanceSet,
   isServing: (instance: Instance) => boolean,
 ): Finding | undefined {
@@ -169,17 +177,14 @@ function findingOf(
   const isConfirmed = set.state === 'CONFIRMED_EMPTY';
   const none = { unavailable: `no instance of ${service} is registered` };
   if (known === 0) return isConfirmed ? none : undefined;
-  const up = set.instances.filter(isUp);
+  const up = set.instances.filter(isRoutable);
   if (up.length === 0) return { unavailable: `none of ${known} instances of ${service} is UP` };
   const instances = up.filter(isServing);
   if (instances.length === 0)
     return { unavailable: `none of ${up.length} instances of ${service} reports SERVING` };
   const note = `${instances.length} of ${known} instances of ${service}, the list is ${set.state}`;
-  return { instances, note };
-}
-
-function isUp({ state }: Instance): boolean {
-  return state === 'UP';
+  const routed = route(up, splitOf(settings)).endpoints.filter(isServing);
+  return { instances, routed, note };
 }
 
 export function endpointOf(instance: Instance): RollEndpoint {

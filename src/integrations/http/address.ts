@@ -1,6 +1,7 @@
 /** Where an instance's HTTP server is: pure. */
 
 import type { Instance } from '../../client/index.js';
+import { isRoutable } from '../../roll/routing.js';
 import { formatHostPort } from '../../types/address.js';
 import { TLS_PROTOCOLS } from '../../types/instance.js';
 
@@ -36,8 +37,8 @@ export function stayOf(instance: Instance): string {
 export const isServerError = (statusCode: number): boolean => statusCode >= 500;
 
 /** Whether its sockets are kept for further requests. */
-export function isOpenFor({ state }: Instance): boolean {
-  return state === 'UP' || state === 'STARTING';
+export function isOpenFor(instance: Instance): boolean {
+  return isRoutable(instance) || instance.state === 'STARTING';
 }
 
 /**

@@ -228,12 +228,15 @@ export const TABLE: readonly Row[] = [
   },
   {
     ...{ name: 'instances', type: 'gauge', label: 'state' },
-    help: 'Known instances by their state on the roll.',
-    read: ({ description: { instances } }) => by('state', counted(INSTANCES, instances, 'state')),
+    help: 'Known instances by state, not counting suspects.',
+    read: ({ description: { instances } }) => {
+      const confirmed = instances.filter(({ suspect }) => !suspect);
+      return by('state', counted(INSTANCES, confirmed, 'state'));
+    },
   },
   {
     ...{ name: 'instances_suspect', type: 'gauge' },
-    help: 'Instances whose servers nobody has heard of since too many were lost at once: they are used last.',
+    help: 'Listed instances that timed out or were restored from a backup, and have not registered since.',
     read: ({ description: { instances } }) =>
       one(instances.filter(({ suspect }) => suspect).length),
   },

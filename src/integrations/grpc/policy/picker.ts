@@ -5,6 +5,7 @@
  */
 import type { experimental, Metadata } from '@grpc/grpc-js';
 import type * as api from '../../../client/index.js';
+import { route } from '../../../roll/routing.js';
 import { splitOf } from '../../../roll/split.js';
 import { isRollcallError } from '../../../types/errors.js';
 import type { GrpcJs } from '../rolls.js';
@@ -127,11 +128,20 @@ export class RollPicker implements experimental.Picker {
   #leafFor(options: api.PickOptions): Leaf {
     const isWhole = splitOf(this.terms.view.settings) === undefined;
     const isAnybody = isWhole && Object.values(options).every((option) => option === undefined);
-    const found = isAnybody
-      ? [...this.#leaves.values()].find((leaf) => this.#isConnected(leaf))
-      : this.#leaves.get(this.terms.view.pick(options).id);
+    const connected = isAnybody ? this.#anyConnected() : undefined;
+    const found = connected ?? this.#leaves.get(this.terms.view.pick(options).id);
     if (found !== undefined) return found;
     throw new Error('whoever may be picked is not on the list of the channel');
+  }
+
+  /** A connected instance that is an endpoint, or that the view no longer lists. */
+  #anyConnected(): Leaf | undefined {
+    const { instances } = this.terms.view;
+    const withheld = new Set(instances.map(({ id }) => id));
+    for (const { id } of route(instances).endpoints) withheld.delete(id);
+    return [...this.#leaves].find(
+      ([id, leaf]) => !withheld.has(id) && this.#isConnected(leaf),
+    )?.[1];
   }
 
   #accounted(picked: api.Picked, result: PickResult): PickResult {

@@ -3,9 +3,11 @@ import { readFileSync } from 'node:fs';
 import { Counter, Registry } from 'prom-client';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Client, DiscoverOptions, Discovery } from '../../../../src/client/index.js';
+import { encodeInstance, instancePath, suspectData } from '../../../../src/codec/instance.js';
 import { instrument } from '../../../../src/integrations/metrics/index.js';
 import { TABLE } from '../../../../src/integrations/metrics/instrument.js';
 import { errorWith } from '../../../support/errors.js';
+import { spec } from '../../../support/instance.js';
 import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
 
 let cluster: TestCluster;
@@ -168,6 +170,20 @@ test('the list shows with its state, its age and the states of its instances', a
         'list_age_seconds 0',
       ]),
     );
+});
+
+test('a suspect is counted as a suspect, not as UP', async () => {
+  const registry = new Registry();
+  const discovery = await view(['a']);
+  using _ = instrument(discovery, { registry });
+  const data = encodeInstance(spec({ service: discovery.service, id: 'b' }));
+  await client.create(
+    instancePath(discovery.service, 'b'),
+    suspectData(data, { source: 'session' })!,
+  );
+  await expect
+    .poll(() => scrape(registry, discovery))
+    .toEqual(expect.arrayContaining(['instances{state="UP"} 1', 'instances_suspect 1']));
 });
 
 describe('a registry', () => {

@@ -1,0 +1,108 @@
+/** gRPC channels and the HTTP dispatcher call the endpoints that the routing rule selects. */
+import { once } from 'node:events';
+import { type AddressInfo, createConnection, createServer } from 'node:net';
+import { pipeline } from 'node:stream';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import { installResolver } from '../../../src/integrations/grpc/index.js';
+import { createDispatcher } from '../../../src/integrations/http/index.js';
+import { startTestCluster } from '../../../src/testing/index.js';
+import { until } from '../../support/drill.js';
+import { createCaller, GENERATIONS, startServer } from '../../support/integrations/grpc/support.js';
+import * as http from '../../support/integrations/http/support.js';
+import { LinkProxy } from '../../support/proxy.js';
+
+const NAMES = ['a', 'b', 'c'];
+const CONFIGS = { rollcall: {}, round_robin: { loadBalancingConfig: [{ round_robin: {} }] } };
+
+async function setUp() {
+  const cluster = await startTestCluster({ members: 1 });
+  onTestFinished(() => cluster.close());
+  return { cluster, client: cluster.connect() };
+}
+
+async function startProxy(target: string): Promise<LinkProxy> {
+  const proxy = await LinkProxy.start({ target });
+  onTestFinished(() => proxy.close());
+  return proxy;
+}
+
+async function serve(name: string) {
+  const server = await startServer(name);
+  onTestFinished(async () => server[Symbol.asyncDispose]());
+  return server;
+}
+
+function openChannel(grpc: (typeof GENERATIONS)[number][1], config: object) {
+  const caller = createCaller(grpc, 'rollcall:///api', {
+    'grpc.service_config': JSON.stringify(config),
+  });
+  onTestFinished(() => caller[Symbol.dispose]());
+  return caller;
+}
+
+test('instances that become suspects are still called, over the same connections', async () => {
+  const { cluster, client } = await setUp();
+  const uplink = await startProxy(cluster.endpoints[0]!);
+  const servers = connect(uplink.address, { learnMembers: false });
+  onTestFinished(() => servers.close());
+  const webServers: http.HttpServer[] = [];
+  let grpcConnections = 0;
+  for (const id of NAMES) {
+    const web = await http.startServer(id);
+    onTestFinished(async () => web[Symbol.asyncDispose]());
+    webServers.push(web);
+    const api = await serve(id);
+    const counter = createServer((socket) => {
+      grpcConnections++;
+      pipeline(socket, createConnection(api.port, '127.0.0.1'), socket, () => {});
+    }).listen(0, '127.0.0.1');
+    onTestFinished(() => void counter.close());
+    await once(counter, 'listening');
+    const { port } = counter.address() as AddressInfo;
+    const options = { id, sessionTimeoutMs: 2_000 };
+    await servers.register('web', { address: '127.0.0.1', port: web.port }, options);
+    await servers.register('api', { address: '127.0.0.1', port }, options);
+  }
+  const web = await client.discover('web', { balancer: 'round-robin' }).ready({ min: 3 });
+  const dispatcher = createDispatcher(web, { pool: { connections: 1 } });
+  onTestFinished(() => dispatcher.close());
+  const views = [web];
+  const channels = GENERATIONS.flatMap(([, grpc]) => {
+    installResolver(client, { grpc, balancer: 'round-robin', onView: (view) => views.push(view) });
+    return Object.values(CONFIGS).map((config) => openChannel(grpc, config));
+  });
+  const called = async () => {
+    const spreads = [http.spread(dispatcher, 6), ...channels.map((each) => each.spread(6))];
+    return (await Promise.all(spreads)).map((counts) => Object.keys(counts).sort().join(''));
+  };
+  const connections = () => [grpcConnections, ...webServers.map(({ accepted }) => accepted)];
+  await until(async () => (await called()).every((ids) => ids === 'abc'), 'all are called');
+  const before = connections();
+
+  uplink.blackhole();
+  const areSuspects = () =>
+    views.every(({ instances }) => instances.filter(({ suspect }) => suspect).length === 3);
+  await until(areSuspects, 'all are suspects');
+  expect(new Set(await called())).toEqual(new Set(['abc']));
+  expect(connections()).toEqual(before);
+}, 60_000);
+
+describe.each(GENERATIONS)('with %s', (_, grpc) => {
+  test.each(Object.entries(CONFIGS))(
+    'policy %s does not call an instance with weight 0, even if no other is reachable',
+    async (_, config) => {
+      const { client } = await setUp();
+      const [idle, active] = [await serve('idle'), await serve('active')];
+      await client.register('api', { address: '127.0.0.1', port: idle.port, weight: 0 });
+      await client.register('api', { address: '127.0.0.1', port: active.port });
+      installResolver(client, { grpc });
+      const channel = openChannel(grpc, config);
+      expect(await channel.spread(20)).toEqual({ active: 20 });
+      active.cut();
+      for (let i = 0; i < 5; i++)
+        await expect(channel.who()).rejects.toMatchObject({ code: expect.any(Number) });
+      expect(idle.answered).toBe(0);
+    },
+  );
+});
