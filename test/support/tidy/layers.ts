@@ -182,13 +182,13 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     folder: 'integrations/grpc',
-    imports: ['types', 'roll/split.ts', 'rpc/loaded.ts', 'rpc/dialling.ts'],
+    imports: ['types', 'roll/routing.ts', 'roll/split.ts', 'rpc/loaded.ts', 'rpc/dialling.ts'],
     types: ['client/index.ts'],
     packages: ['@grpc/grpc-js'],
   },
   {
     folder: 'integrations/http',
-    imports: ['types'],
+    imports: ['types', 'roll/routing.ts'],
     types: ['client/index.ts'],
     packages: ['undici', 'node:'],
   },
