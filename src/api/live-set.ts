@@ -99,13 +99,9 @@ export class LiveSet<Shown = unknown> implements CallSink {
     return this.#failure !== undefined;
   }
 
-  get isAwaited(): boolean {
-    return this.#waiting.size > 0;
-  }
-
   get isIdle(): boolean {
     const sinceMs = this.#context.ports.nowMs() - this.#askedAtMs;
-    return !this.isAwaited && sinceMs > SLOW_READERS_WITHIN_MS;
+    return sinceMs > SLOW_READERS_WITHIN_MS;
   }
 
   /** Instances that it holds, and one for itself. */

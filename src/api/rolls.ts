@@ -7,14 +7,16 @@ import { instancePath, servicePath } from '../codec/instance.js';
 import type { RollPort, RollSet, RollWait, RollWhole } from '../roll/port.js';
 import { MEMBER_ITSELF } from '../types/access.js';
 import { RollcallError } from '../types/errors.js';
+import { madeOnce } from '../types/groups.js';
 import { historyToken } from '../types/history.js';
 import type { Instance } from '../types/instance.js';
-import { ROLL_SETS_INSTANCES_MAX, SLOW_READERS_WITHIN_MS } from '../types/limits.js';
+import { SLOW_READERS_WITHIN_MS } from '../types/limits.js';
 import { fullPath, namespaceOf, rootFor } from '../types/namespace.js';
 import type { CallContext } from './attach.js';
 import { serviceProblem } from './catalog.js';
 import { LiveRoll, LiveService } from './live-service.js';
 import { type Content, type Followed, LiveSet } from './live-set.js';
+import { type Acquired, LiveSetCache } from './live-set-cache.js';
 import type { Party } from './others.js';
 import type { Pulse } from './pulse.js';
 
@@ -29,10 +31,16 @@ const ALL = '';
 
 type Services = RollWhole['services'];
 
+/** Service names by their lower-case form. Of names that differ only in case, the first wins. */
+const namesByLowerCase = madeOnce(
+  (services: Services) =>
+    new Map([...services.keys()].reverse().map((name) => [name.toLowerCase(), name])),
+);
+
 export class Rolls implements RollPort<Party> {
   readonly #context: RollsContext;
-  /** By reader and service; who was asked for last comes last. */
-  readonly #sets = new Map<string, LiveSet>();
+  /** By reader and service. */
+  readonly #sets = new LiveSetCache();
   /** Of all services, those that some reader may read. */
   readonly #readable = new WeakMap<Services, Map<string, Services>>();
   #stopSweeping: (() => void) | undefined;
@@ -42,41 +50,44 @@ export class Rolls implements RollPort<Party> {
   }
 
   async read(service: string, reader: Party): Promise<RollSet> {
-    return this.#polled(this.#setOf(service, reader), service, reader);
+    return withSet(this.#setOf(service, reader), (set) => this.#polled(set, service, reader));
   }
 
   async next(service: string, reader: Party, wait: RollWait): Promise<RollSet> {
-    return nextOf(this.#setOf(service, reader), wait);
+    return withSet(this.#setOf(service, reader), (set) => nextOf(set, wait));
   }
 
   async readAll(reader: Party): Promise<RollWhole> {
-    return this.#shownTo(reader, await this.#polled(this.#wholeIn(reader), ALL, reader));
+    const whole = await withSet(this.#wholeIn(reader), (set) => this.#polled(set, ALL, reader));
+    return this.#shownTo(reader, whole);
   }
 
   async nextOfAll(reader: Party, wait: RollWait): Promise<RollWhole> {
-    return this.#shownTo(reader, await nextOf(this.#wholeIn(reader), wait));
+    return this.#shownTo(reader, await withSet(this.#wholeIn(reader), (set) => nextOf(set, wait)));
   }
 
-  /** The name of the service as the roll has it, for protocols that take capitals for small letters; `name` where there is none. */
+  /** The registered name of a service, for case-insensitive protocols; `name` if there is none. */
   async spelled(name: string, reader: Party): Promise<string> {
-    const own = this.#setOf(name, reader);
-    await own.known();
-    if (own.show().instances.length > 0) return name;
-    const whole = this.#wholeIn(reader);
-    await whole.known();
-    const isMeant = (one: string) => one.toLowerCase() === name.toLowerCase();
-    return [...whole.show().services.keys()].find(isMeant) ?? name;
+    const { instances } = await withSet(this.#setOf(name, reader), currentOf);
+    if (instances.length > 0) return name;
+    const { services } = await withSet(this.#wholeIn(reader), currentOf);
+    return namesByLowerCase(services).get(name.toLowerCase()) ?? name;
   }
 
   /** `hear` is called whenever the set may be another, at once and for all who follow it. */
   follow(service: string, reader: Party, hear: () => void): Followed<RollSet> {
-    return this.#setOf(service, reader).follow(hear);
+    const { set, release } = this.#setOf(service, reader);
+    const followed = set.follow(hear);
+    const stop = () => {
+      followed.stop();
+      release();
+    };
+    return { ...followed, stop };
   }
 
   close(): void {
     this.#stopSweeping?.();
-    for (const set of this.#sets.values()) set.close();
-    this.#sets.clear();
+    this.#sets.close();
   }
 
   async #polled<Shown>(set: LiveSet<Shown>, service: string, reader: Party): Promise<Shown> {
@@ -85,11 +96,10 @@ export class Rolls implements RollPort<Party> {
     const isCaller = reader.identities[0] !== MEMBER_ITSELF;
     if (isCaller && sinceMs <= SLOW_READERS_WITHIN_MS)
       this.#context.service.readers.heard(service, sinceMs);
-    await set.known();
-    return set.show();
+    return currentOf(set);
   }
 
-  #setOf(service: string, reader: Party): LiveSet<RollSet> {
+  #setOf(service: string, reader: Party): Acquired<RollSet> {
     const problem = serviceProblem(service);
     if (problem !== undefined) throw problem;
     const party = this.#seenAs(reader);
@@ -98,7 +108,7 @@ export class Rolls implements RollPort<Party> {
   }
 
   /** One for all readers: what each may read is left when he asks. */
-  #wholeIn(reader: Party): LiveSet<RollWhole> {
+  #wholeIn(reader: Party): Acquired<RollWhole> {
     const namespace = namespaceOf(rootFor(reader));
     const party = { identities: [MEMBER_ITSELF], namespace };
     return this.#live(JSON.stringify([namespace]), party, (history) => new LiveRoll(history));
@@ -109,21 +119,12 @@ export class Rolls implements RollPort<Party> {
     key: string,
     party: Party,
     create: (history: string) => Content<Shown>,
-  ): LiveSet<Shown> {
-    const { service } = this.#context;
-    const known = this.#sets.get(key) as LiveSet<Shown> | undefined;
-    const isNew = known === undefined || known.isOver || known.era !== service.access.era;
-    // Who was shown it by other rules asks again.
-    if (isNew) known?.close();
-    const set = isNew
-      ? new LiveSet(this.#context, party, create(historyToken(service.status().history)))
-      : known;
-    // The one that was asked for last is the last to go.
-    this.#sets.delete(key);
-    this.#sets.set(key, set);
-    if (isNew) this.#makeRoom(set);
-    this.#stopSweeping ??= this.#context.pulse.add(SWEEP_MS, () => this.#sweep());
-    return set;
+  ): Acquired<Shown> {
+    const { service, pulse } = this.#context;
+    this.#stopSweeping ??= pulse.add(SWEEP_MS, () => this.#sweep());
+    return this.#sets.acquire(key, service.access.era, () => {
+      return new LiveSet(this.#context, party, create(historyToken(service.status().history)));
+    });
   }
 
   /** Throws when he may read none of those that there are: an empty list would say that they are gone. */
@@ -152,10 +153,12 @@ export class Rolls implements RollPort<Party> {
       const path = fullPath(root, servicePath(name));
       if (access.problem(identities, 'read', path) !== undefined) continue;
       const mine = instances.filter(isMine);
-      if (mine.length > 0) services.set(name, mine);
+      if (mine.length > 0) services.set(name, mine.length < instances.length ? mine : instances);
     }
-    seen.set(key, services);
-    return services;
+    // Encoded responses are cached by identity, so readers that see everything share one object.
+    const isAll = [...all].every(([name, instances]) => services.get(name) === instances);
+    seen.set(key, isAll ? all : services);
+    return seen.get(key)!;
   }
 
   /** Each server of a fleet has an address of its own. Where that makes no difference, all are shown the same set. */
@@ -165,28 +168,10 @@ export class Rolls implements RollPort<Party> {
   }
 
   #sweep(): void {
-    for (const [key, set] of this.#sets) if (set.isOver || set.isIdle) this.#end(key, set);
-    this.#makeRoom();
-    if (this.#sets.size > 0) return;
+    this.#sets.sweep();
+    if (!this.#sets.isEmpty) return;
     this.#stopSweeping?.();
     this.#stopSweeping = undefined;
-  }
-
-  /** Those that nobody has asked for lately go first; they are read again when somebody does. */
-  #makeRoom(newest?: LiveSet): void {
-    let held = 0;
-    for (const { size } of this.#sets.values()) held += size;
-    for (const [key, set] of this.#sets) {
-      if (held <= ROLL_SETS_INSTANCES_MAX) return;
-      if (set === newest || set.isAwaited) continue;
-      held -= set.size;
-      this.#end(key, set);
-    }
-  }
-
-  #end(key: string, set: LiveSet): void {
-    this.#sets.delete(key);
-    set.close();
   }
 }
 
@@ -194,8 +179,24 @@ function refused(why: string): RollcallError {
   return new RollcallError('DENIED', `not permitted: ${why}`);
 }
 
+async function withSet<Shown>(
+  { set, release }: Acquired<Shown>,
+  read: (set: LiveSet<Shown>) => Promise<Shown>,
+): Promise<Shown> {
+  try {
+    return await read(set);
+  } finally {
+    set.asked();
+    release();
+  }
+}
+
+async function currentOf<Shown>(set: LiveSet<Shown>): Promise<Shown> {
+  await set.known();
+  return set.show();
+}
+
 async function nextOf<Shown>(set: LiveSet<Shown>, wait: RollWait): Promise<Shown> {
-  set.asked();
   await set.known();
   await set.changeAfter(wait);
   return set.show();

@@ -253,6 +253,8 @@ export const ROLL_CHANGES_KEPT_MAX = 256;
 export const ROLL_READ_AT_ONCE_MAX = 500;
 /** Instances in all such sets together: a kilobyte each, decoded. */
 export const ROLL_SETS_INSTANCES_MAX = 100_000;
+/** Such sets that are empty and unused, as for names that do not exist: ten kilobytes each. */
+export const ROLL_EMPTY_SETS_MAX = 256;
 /** What a server says of itself over HTTP: tags and ports of an instance take a few kilobytes. */
 export const HTTP_BODY_BYTES_MAX = 64 * 1024;
 /** Of all bodies over HTTP that are still coming: sixty of the largest values. Small ones find room beside them. */
@@ -331,6 +333,12 @@ export const HTTP_PACKED_BYTES_MIN = 1_400;
 export const HTTP_ANSWER_AT_ONCE_BYTES_MAX = 256 * 1024;
 /** Instances written as JSON in one piece: some fifty kilobytes, in less than a millisecond. */
 export const HTTP_INSTANCES_AT_ONCE_MAX = 100;
+/** Blocking queries that are resumed or answered in one turn of the event loop. */
+export const HTTP_RESPONSES_AT_ONCE_MAX = 16;
+/** Encoded responses that are cached for one revision of a list, one for each filter. */
+export const HTTP_CACHED_BODIES_MAX = 64;
+/** Their total size, as a multiple of the largest. */
+export const HTTP_CACHED_BODIES_SIZE_FACTOR = 8;
 /** Snapshots of services under way at once: each takes a millisecond of a turn. */
 export const SNAPSHOTS_AT_ONCE_MAX = 8;
 /** Instances kept encoded for subscribers that begin: some fifty thousand. */

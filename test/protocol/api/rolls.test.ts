@@ -7,6 +7,7 @@ import type { Service, Sink } from '../../../src/server/service.js';
 import { systemTime } from '../../../src/time/system.js';
 import { MEMBER_ITSELF } from '../../../src/types/access.js';
 import { asRevision } from '../../../src/types/ids.js';
+import { ROLL_EMPTY_SETS_MAX } from '../../../src/types/limits.js';
 import { connect } from '../../support/client.js';
 import { Harness, SILENT } from '../../support/doors/grpc/harness.js';
 
@@ -219,4 +220,36 @@ test('the index of all services is the same for whoever begins to read', async (
   await agreed();
   await roll.delete('/services/counted');
   await agreed();
+});
+
+test('reads of unknown names keep a bounded number of watches, and evict no blocking query', async () => {
+  const member = harness.member.service;
+  let [opened, closed] = [0, 0];
+  const attach: Service['attach'] = (options, sink) => {
+    const attachment = member.attach(options, sink);
+    const close = attachment.close.bind(attachment);
+    opened++;
+    attachment.close = (reason) => {
+      closed++;
+      close(reason);
+    };
+    return attachment;
+  };
+  const service = new Proxy(member, {
+    get(whole, name) {
+      const part = name === 'attach' ? attach : Reflect.get(whole, name, whole);
+      return typeof part === 'function' ? part.bind(whole) : part;
+    },
+  });
+  const pulse = new Pulse(systemTime);
+  const own = new Rolls({ service, fault: faultsTo(SILENT), ports: systemTime, pulse });
+  onTestFinished(() => own.close());
+  const blocking = own.next('future', READER, { after: 1, ...LONG });
+  for (let i = 0; i < 2 * ROLL_EMPTY_SETS_MAX; i++)
+    await own.read(await own.spelled(`unknown-${i}`, READER), READER);
+  await new Promise(setImmediate);
+  // Besides the empty sets: the blocking query's, and that of all services.
+  expect(opened - closed).toBeLessThanOrEqual(ROLL_EMPTY_SETS_MAX + 2);
+  await roll.register('future', { port: 1, address: '10.0.0.1' }, { id: 'a' });
+  expect(idsOf(await blocking)).toEqual(['a']);
 });
