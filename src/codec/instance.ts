@@ -17,6 +17,9 @@ import { placeProblem } from './place.js';
 
 export const SERVICES_ROOT = '/services';
 
+/** The API's `uint32`. A larger weight in a raw node could overflow the sum of a service's weights. */
+const WEIGHT_MAX = 2 ** 32 - 1;
+
 const UTF8_ENCODER = new TextEncoder();
 
 /** What a node says of an instance. A claim says it anew, and so takes the suspicion away. */
@@ -193,7 +196,7 @@ export function decodeSpec(service: string, id: string, data: Uint8Array): Said 
     ports: portsOf(json.ports),
     protocol: textOf(json.protocol) ?? protocol,
     basePath: textOf(json.basePath) ?? '',
-    weight: countOr(json.weight, FIELD_DEFAULTS.weight),
+    weight: countOr(json.weight, FIELD_DEFAULTS.weight, WEIGHT_MAX),
     zone: textOf(json.zone) ?? '',
     tags: tagsOf(json.tags),
     state: stateOf(json.state, json.enabled),
@@ -203,8 +206,8 @@ export function decodeSpec(service: string, id: string, data: Uint8Array): Said 
   };
 }
 
-function countOr(value: unknown, otherwise: number): number {
-  return typeof value === 'number' && Number.isFinite(value) && value >= 0 ? value : otherwise;
+function countOr(value: unknown, otherwise: number, max = Number.MAX_VALUE): number {
+  return typeof value === 'number' && value >= 0 && value <= max ? value : otherwise;
 }
 
 function portOf(value: unknown): number | undefined {

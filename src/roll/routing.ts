@@ -102,6 +102,8 @@ export interface WeightFormat {
    * weights, so the new version is left out until its share reaches its fraction of the endpoints.
    */
   readonly maxWeight?: number | 'none';
+  /** Lists the side of a split that receives no traffic too, with weight 0. */
+  readonly includeIdle?: boolean;
 }
 
 /**
@@ -113,7 +115,7 @@ export interface WeightFormat {
 export function effectiveInstances<T extends Routable>(
   instances: readonly T[],
   split: Split | undefined,
-  { maxWeight = WEIGHT_MAX }: WeightFormat = {},
+  { maxWeight = WEIGHT_MAX, includeIdle = false }: WeightFormat = {},
 ): readonly T[] {
   const routed = route(instances, split);
   const { endpoints, sides } = routed;
@@ -124,9 +126,10 @@ export function effectiveInstances<T extends Routable>(
     sides === undefined || maxWeight === 'none'
       ? ({ weight }: T) => weight || 1
       : splitWeights(sides, split!, maxWeight);
-  const selected = new Set(endpoints);
+  const isActive = (instance: T) => idle === undefined || sideOf(instance, split!) !== idle;
+  const selected = new Set(endpoints.filter(isActive));
   return instances
-    .filter((instance) => idle === undefined || sideOf(instance, split!) !== idle)
+    .filter((instance) => includeIdle || isActive(instance))
     .map((instance) => {
       if (instance.state !== 'UP') return instance;
       const weight = selected.has(instance) ? weightOf(instance) : 0;
@@ -163,7 +166,9 @@ function splitWeights<T extends Routable>(sides: Sides<T>, split: Split, maxWeig
       sum += weight || 1;
       largest = Math.max(largest, weight || 1);
     }
-    return { factor: percent / sum, largest: (largest * percent) / sum };
+    // Dividing the weight first keeps the result finite for tiny weights.
+    const shareOf = (weight: number) => (weight / sum) * percent;
+    return { shareOf, largest: shareOf(largest) };
   };
   const scales = {
     old: scale(sides.old, PERCENT - split.weight),
@@ -171,7 +176,7 @@ function splitWeights<T extends Routable>(sides: Sides<T>, split: Split, maxWeig
   };
   const largest = Math.max(scales.old.largest, scales.new.largest);
   return (instance: T): number => {
-    const share = (instance.weight || 1) * scales[sideOf(instance, split)].factor;
+    const share = scales[sideOf(instance, split)].shareOf(instance.weight || 1);
     return Math.max(1, Math.round((share / largest) * maxWeight));
   };
 }
