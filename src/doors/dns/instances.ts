@@ -1,6 +1,8 @@
 /** Which instances an answer has, and with which weights. Pure. */
+import { effectiveEndpoints, type WeightFormat } from '../../roll/routing.js';
 import { type IpAddress, parseIp } from '../../types/address.js';
-import type { Instance } from '../../types/instance.js';
+import { type Instance, isHealthy } from '../../types/instance.js';
+import type { Split } from '../../types/split.js';
 
 export interface Target {
   readonly address: IpAddress;
@@ -12,16 +14,35 @@ export interface Target {
 const WEIGHT_STEP = 256;
 const WEIGHT_MAX = 255;
 
-/** Those that are UP, suspects too: too many have fallen silent at once for that to be true. In the order of joining. */
-export function chosen(instances: readonly Instance[], choice: string): readonly Instance[] {
-  const up = instances.filter(({ state }) => state === 'UP');
-  if (choice === '') return up;
-  const certain = up.filter(({ suspect }) => suspect !== true);
-  const active = certain.length > 0 ? certain : up;
-  if (choice === 'first') return active.slice(0, 1);
-  if (choice !== 'primary') return up.filter((one) => hasTag(one, choice));
-  // One that has lost the role may not know it yet: who took it last has it.
-  const [first, ...others] = active.filter(({ tags }) => tags.role === 'primary');
+/** The format of address records, which carry no weights. */
+export const UNWEIGHTED: WeightFormat = { maxWeight: 'none' };
+
+/**
+ * The endpoints that a name stands for, with effective weights, in the order of registration.
+ * `choice` is the label before the service: empty, "first", "primary" or a tag.
+ */
+export function chosen(
+  instances: readonly Instance[],
+  choice: string,
+  { split, ...format }: WeightFormat & { readonly split?: Split | undefined } = {},
+): readonly Instance[] {
+  return effectiveEndpoints(matching(instances, choice, split), split, format);
+}
+
+/** "first" and "primary" name one instance that clients rely on, so never a suspect. */
+function matching(
+  instances: readonly Instance[],
+  choice: string,
+  split: Split | undefined,
+): readonly Instance[] {
+  if (choice === '') return instances;
+  if (choice === 'first')
+    return effectiveEndpoints(instances, split, UNWEIGHTED).filter(isHealthy).slice(0, 1);
+  if (choice !== 'primary') return instances.filter((one) => hasTag(one, choice));
+  // An instance that has lost the role may not know it yet, so the latest claim wins.
+  const [first, ...others] = instances.filter(
+    (one) => isHealthy(one) && one.tags.role === 'primary',
+  );
   if (first === undefined) return [];
   return [others.reduce((last, one) => (one.revision > last.revision ? one : last), first)];
 }
@@ -35,7 +56,7 @@ function hasTag({ tags }: Instance, choice: string): boolean {
   });
 }
 
-/** What they have in relation to each other. One of weight 0 is left out while others have some. */
+/** Scales the effective weights of endpoints to those of SRV records. */
 export function targetsOf(
   instances: readonly Instance[],
   addressesOf: (host: string) => readonly IpAddress[] = addressesIn,
@@ -43,8 +64,7 @@ export function targetsOf(
   const most = instances.reduce((max, { weight }) => Math.max(max, weight), 0);
   const scale = WEIGHT_STEP * (most > WEIGHT_MAX ? WEIGHT_MAX / most : 1);
   return instances.flatMap(({ address: host, port, weight }) => {
-    if (most > 0 && !(weight > 0)) return [];
-    const shown = most > 0 ? Math.max(1, Math.round(weight * scale)) : WEIGHT_STEP;
+    const shown = Math.max(1, Math.round(weight * scale));
     return addressesOf(host).map((address) => ({ address, port, weight: shown }));
   });
 }

@@ -6,14 +6,14 @@ import type { Party } from '../../api/others.js';
 import type { Rolls } from '../../api/rolls.js';
 import { servicePath } from '../../codec/instance.js';
 import type { RollSet } from '../../roll/port.js';
-import { splitOf, unweighted, weighted } from '../../roll/split.js';
+import { splitOf } from '../../roll/split.js';
 import type { Service } from '../../server/service.js';
 import { hostOf, type IpAddress } from '../../types/address.js';
 import type { Instance } from '../../types/instance.js';
 import { DNS_REPLIES_KEPT_MAX } from '../../types/limits.js';
 import type { Asker } from './askers.js';
 import type { LiveDirectory } from './directory.js';
-import { addressesIn, chosen, distinct, targetsOf } from './instances.js';
+import { addressesIn, chosen, distinct, targetsOf, UNWEIGHTED } from './instances.js';
 import type { KeptServices } from './kept.js';
 import { type Meaning, meaningOf, nameOfAddress } from './names.js';
 import {
@@ -105,11 +105,8 @@ export class Zone {
       const key = `${name} ${type} ${bytesMax}`;
       const known = replies.get(key);
       if (known !== undefined) return known;
-      const split = splitOf(settings);
-      // The first is the first of those who have users.
-      const used = choice === 'first' ? unweighted(instances, split) : instances;
-      const share = type === TYPE.SRV ? weighted : unweighted;
-      const content = this.#about(share(chosen(used, choice), split), place);
+      const format = { split: splitOf(settings), ...(type !== TYPE.SRV && UNWEIGHTED) };
+      const content = this.#about(chosen(instances, choice, format), place);
       const reply = this.#write({ ...place, bytesMax }, content);
       if (replies.size >= DNS_REPLIES_KEPT_MAX) replies.clear();
       // There are more tags that nobody has than those that somebody has.

@@ -165,7 +165,7 @@ export const LAYERS: readonly Layer[] = [
   { folder: 'doors/zookeeper/words', imports: ['types'], isPure: true },
   { folder: 'doors/dns/wire', imports: ['types'], isPure: true },
   { folder: 'doors/dns/names.ts', imports: ['types'], isPure: true },
-  { folder: 'doors/dns/instances.ts', imports: ['types'], isPure: true },
+  { folder: 'doors/dns/instances.ts', imports: ['types', 'roll/routing.ts'], isPure: true },
   { folder: 'words', imports: ['types'], types: ['client/index.ts'] },
   {
     folder: 'page',

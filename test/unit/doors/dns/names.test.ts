@@ -62,7 +62,7 @@ test('the first one that lives works, the others are spares', () => {
   expect(idsOf(with_({ a: { suspect: true } }), 'first')).toBe('b');
   expect(
     idsOf(with_({ a: { suspect: true }, b: { suspect: true }, c: { suspect: true } }), 'first'),
-  ).toBe('a');
+  ).toBe('');
 });
 
 test('the primary is the one that took the role last: the one before may not know it yet', () => {
@@ -100,9 +100,12 @@ test('tags are found by name, by name and value, and roles by their value alone'
 
 test('weights are 256 times those that HAProxy takes, which end at 256, and nobody is told only zeros', () => {
   const weights = (...given: number[]) =>
-    targetsOf(given.map((weight) => instance({ address: '10.0.0.1', weight }))).map(
-      ({ weight }) => weight,
-    );
+    targetsOf(
+      chosen(
+        given.map((weight) => instance({ address: '10.0.0.1', weight })),
+        '',
+      ),
+    ).map(({ weight }) => weight);
   expect(weights(100, 50, 1)).toEqual([25_600, 12_800, 256]);
   expect(weights(1_000, 500, 1)).toEqual([65_280, 32_640, 65]);
   expect(weights(100, 0)).toEqual([25_600]);
