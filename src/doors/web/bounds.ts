@@ -3,8 +3,11 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { invalid, isRollcallError, overloaded, RollcallError } from '../../types/errors.js';
+import { Fifo } from '../../types/fifo.js';
 import {
+  HTTP_ANSWER_AT_ONCE_BYTES_MAX,
   HTTP_REQUESTS_AHEAD_MAX,
+  HTTP_RESPONSES_AT_ONCE_MAX,
   HTTP_UNREAD_MS_MAX,
   HTTP_WAITING_MAX,
 } from '../../types/limits.js';
@@ -12,31 +15,48 @@ import type { Time } from '../../types/ports.js';
 import { holderOf, mayHaveMore, type SharedCount, Tally } from '../../types/shares.js';
 import type { Unread } from '../unread.js';
 
+/** What the smallest response counts for in the budget of a turn. */
+const RESPONSE_COST_MIN = HTTP_ANSWER_AT_ONCE_BYTES_MAX / HTTP_RESPONSES_AT_ONCE_MAX;
+
 /**
- * Long answers go one after the other, with whatever else there is to do in between: when a service changes, hundreds who wait for that
- * are told of all of its instances. None goes while clients leave too much unread.
+ * Spreads responses over turns of the event loop, in order: one change of a service wakes all its
+ * blocking queries at once. A turn takes one large response, or several small ones. The queue has
+ * at most one entry for each open request.
  */
 export class Turns {
   readonly #ports: Pick<Time, 'defer'>;
   /** Bytes that clients of this member have not taken, over all its doors. */
   readonly #unread: Pick<SharedCount, 'share'>;
-  #last: Promise<void> = Promise.resolve();
+  readonly #queue = new Fifo<{ readonly bytes: number; readonly resume: () => void }>();
 
   constructor(ports: Pick<Time, 'defer'>, unread: Pick<SharedCount, 'share'>) {
     this.#ports = ports;
     this.#unread = unread;
   }
 
-  /** Resolves when so many bytes may go, in a turn of their own. Rejects with OVERLOADED. */
+  /** Resolves in a later turn that has room for a response of this size. */
+  wait(bytes = 0): Promise<void> {
+    if (this.#queue.length === 0) this.#ports.defer(() => this.#runTurn());
+    return new Promise((resume) => this.#queue.push({ bytes, resume }));
+  }
+
+  /** Like `wait`, but rejects with OVERLOADED while clients leave too much unread. */
   async next(bytes: number): Promise<void> {
-    this.#last = this.#last.then(
-      () => new Promise<void>((resolve) => void this.#ports.defer(resolve)),
-    );
-    await this.#last;
+    await this.wait(bytes);
     if (bytes <= this.#unread.share) return;
     const text =
       'the clients of this member read too slowly, and it has no room left: ask another one';
     throw overloaded(text);
+  }
+
+  #runTurn(): void {
+    let budget = HTTP_ANSWER_AT_ONCE_BYTES_MAX;
+    while (budget > 0 && this.#queue.length > 0) {
+      const { bytes, resume } = this.#queue.shift()!;
+      budget -= Math.max(bytes, RESPONSE_COST_MIN);
+      resume();
+    }
+    if (this.#queue.length > 0) this.#ports.defer(() => this.#runTurn());
   }
 }
 

@@ -159,7 +159,7 @@ class Desk {
         });
         const answer = await route.answer(asked, this.backing);
         if (!hasWaited) count('OK');
-        return await this.#send(c, answer);
+        return await this.#send(c, answer, hasWaited);
       } catch (error) {
         count(isRollcallError(error) ? error.code : 'INTERNAL');
         throw error;
@@ -181,7 +181,9 @@ class Desk {
         waits();
         const leave = this.#waiters.enter(incoming.socket, identities);
         try {
-          return await task(AbortSignal.any([c.req.raw.signal, this.#closing.signal]));
+          const result = await task(AbortSignal.any([c.req.raw.signal, this.#closing.signal]));
+          await this.#turns.wait();
+          return result;
         } finally {
           leave();
         }
@@ -211,6 +213,7 @@ class Desk {
   async #send(
     c: Context<Exchange>,
     { status = 200, headers, body = '' }: Answer,
+    hasWaited = false,
   ): Promise<Response> {
     const { incoming, outgoing } = c.env;
     const isLong = Buffer.byteLength(body) >= HTTP_PACKED_BYTES_MIN;
@@ -219,6 +222,8 @@ class Desk {
     const bytes = packed ? await packed : body;
     const length = Buffer.byteLength(bytes);
     if (length > HTTP_ANSWER_AT_ONCE_BYTES_MAX) await this.#turns.next(length);
+    // Blocking queries that share a body all resume when it is encoded.
+    else if (hasWaited) await this.#turns.wait(length);
     outgoing.writeHead(status, {
       ...headers,
       ...(isPacked && { 'content-encoding': 'gzip' }),
