@@ -25,7 +25,7 @@ import { nameProblem } from '../types/path.js';
 import { shownBy } from '../types/shares.js';
 import type { CallContext } from './attach.js';
 import { type Conversation, converse } from './conversation.js';
-import { answerOf, outcomeOf } from './operation.js';
+import { answerOf, type Caller, outcomeOf } from './operation.js';
 import type { Party, Questioner } from './others.js';
 import { instanceSpec, placeOf, registerBody } from './registration.js';
 
@@ -38,7 +38,7 @@ export interface Kept {
   readonly drainWaitMs: number;
 }
 
-export interface KeptCaller extends Questioner {
+export interface KeptCaller extends Questioner, Pick<Caller, 'ownTag'> {
   /** That he calls from. */
   readonly address: string;
 }
@@ -198,7 +198,8 @@ export class KeptRegistrations {
   #termsOf(message: wire.KeepRequest, caller: KeptCaller): Terms {
     const { ports, service } = this.#context;
     const address = placeOf(caller.address, service);
-    const spec = instanceSpec(message, { address, registeredAt: ports.wallMs() });
+    const { ownTag } = caller;
+    const spec = instanceSpec(message, { address, registeredAt: ports.wallMs(), ownTag });
     if (spec instanceof RollcallError) throw spec;
     const { takeover } = message;
     const secretHash = this.#sessionName(caller.party, spec);

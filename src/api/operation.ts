@@ -5,6 +5,7 @@
  */
 import { encodeBody, validateBody } from '../codec/command.js';
 import { Consistency } from '../gen/index.js';
+import type { ReservedTag } from '../roll/reserved-tags.js';
 import { refusalText } from '../rpc/failure.js';
 import type { Method, Outgoing } from '../rpc/shapes.js';
 import type { Answer, Query } from '../server/query.js';
@@ -58,6 +59,8 @@ export interface Caller {
   readonly address: string;
   /** Milliseconds since 1970, for a registration that does not say it. */
   readonly registeredAt: number;
+  /** Set by an adapter: the reserved tag that it may write. */
+  readonly ownTag?: ReservedTag | undefined;
 }
 
 export function change<Message, Response>(

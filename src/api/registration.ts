@@ -4,6 +4,7 @@
  */
 import { encodeInstance } from '../codec/instance.js';
 import type * as wire from '../gen/index.js';
+import { reservedTagProblem } from '../roll/reserved-tags.js';
 import { chosenIds, specProblem, wholeSpec } from '../roll/spec.js';
 import { stateFrom } from '../rpc/convert.js';
 import type { Service } from '../server/service.js';
@@ -40,7 +41,7 @@ export function instanceSpec(message: Registration, caller: Caller): InstanceSpe
   const protocol = message.protocol || undefined;
   const registeredAt = message.registeredAt || caller.registeredAt;
   const spec = wholeSpec({ ...message, id, address, protocol, state, registeredAt });
-  const problem = specProblem(spec);
+  const problem = specProblem(spec) ?? reservedTagProblem(spec.tags, caller.ownTag);
   return problem === undefined ? spec : invalid(problem);
 }
 

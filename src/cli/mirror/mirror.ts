@@ -8,6 +8,7 @@ import { Bell } from '../../client/core/states.js';
 import { isPassing } from '../../client/discovery/claim.js';
 import type { Client, Election, Registration } from '../../client/index.js';
 import { instancePath, SERVICES_ROOT } from '../../codec/instance.js';
+import { MIRRORED_FROM } from '../../roll/reserved-tags.js';
 import { MIRROR_ACTS_MAX, MIRROR_DOUBT_MS, MIRROR_SESSION_MS } from '../../types/client-limits.js';
 import { isRollcallError } from '../../types/errors.js';
 import type { Instance, InstanceSpec } from '../../types/instance.js';
@@ -21,7 +22,7 @@ import { count, describeDuration } from '../../words/sizes.js';
 import { describeFailure, EXIT, Failure } from '../errors.js';
 import { note, printable, printFailure, printLine } from '../output.js';
 import { endingSignals, onSignals } from '../wrapped/signals.js';
-import { Copier, fieldsOf, MIRRORED_FROM, type Plan, type PlannedClaim, planFor } from './plan.js';
+import { Copier, fieldsOf, type Plan, type PlannedClaim, planFor } from './plan.js';
 import { inPages, type ReadList, RollNodes, type Source } from './source.js';
 
 /** Changes that come together are done together. */

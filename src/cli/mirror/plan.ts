@@ -2,6 +2,7 @@
 
 import type { InstanceFields } from '../../client/index.js';
 import { instancePath } from '../../codec/instance.js';
+import { MIRRORED_FROM } from '../../roll/reserved-tags.js';
 import { specProblem } from '../../roll/spec.js';
 import { type Instance, type InstanceSpec, statedOf } from '../../types/instance.js';
 import { nameProblem } from '../../types/path.js';
@@ -84,9 +85,6 @@ function textOf(spec: InstanceSpec): string {
 function placeOf({ service, address, port }: InstanceSpec): string {
   return `${service} ${address} ${port}`;
 }
-
-/** The tag that says of a copy which mirror made it. */
-export const MIRRORED_FROM = 'mirrored-from';
 
 interface Copy {
   readonly path: string;

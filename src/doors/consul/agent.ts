@@ -22,13 +22,20 @@ import { ROOT } from '../../types/path.js';
 import { shownBy } from '../../types/shares.js';
 import type { Answer, Asked, Backing, GuestRoute } from '../web/guest-api.js';
 import { json } from './catalog.js';
-import { checkOf, serviceOf } from './entries.js';
-import { ownOf, rollId, withOwn } from './own.js';
+import { ownCheckOf, serviceOf } from './entries.js';
+import { OWN_TAG, ownOf, registeredWeight, rollId, withOwn } from './own.js';
 import { partyOf } from './question.js';
 import type { Reach } from './reach.js';
 import { bodyOf, isPassing, type Registration, registrationIn, textIn } from './registration.js';
 
 const DONE: Answer = {};
+
+/** A static registration that may set this adapter's reserved tag. */
+const REGISTER: typeof CATALOG.Register = {
+  ...CATALOG.Register,
+  ask: (message, frame, caller) =>
+    CATALOG.Register.ask(message, frame, { ...caller, ownTag: OWN_TAG }),
+};
 
 /**
  * What was registered at this member with a check, by who and where it is: a service that was silent for too long has left the roll, and
@@ -51,7 +58,7 @@ function remember(asked: Asked, backing: Backing, message: Messages['KeepRequest
 }
 
 function callerOf(asked: Asked): KeptCaller {
-  return { party: partyOf(asked), address: asked.address, timeoutMs: 0 };
+  return { party: partyOf(asked), address: asked.address, timeoutMs: 0, ownTag: OWN_TAG };
 }
 
 async function register(asked: Asked, backing: Backing, reach: Reach): Promise<Answer> {
@@ -96,7 +103,7 @@ async function registerForGood(
 ): Promise<void> {
   const registeredAt = time.wallMs();
   const message = fromJson('RegisterRequest', { ...stated, registeredAt, static: true });
-  const spec = instanceSpec(message, { address: asked.address, registeredAt });
+  const spec = instanceSpec(message, { address: asked.address, registeredAt, ownTag: OWN_TAG });
   if (spec instanceof RollcallError) throw spec;
   const path = instancePath(spec.service, spec.id);
   const party = partyOf(asked);
@@ -109,7 +116,7 @@ async function registerForGood(
   const isStatic = Number(node?.stat?.owner ?? 0) === 0;
   if (held !== undefined && isStatic && isSaidBy(spec, { instance: held, data: node!.data! }))
     return;
-  await run(CATALOG.Register, message, party);
+  await run(REGISTER, message, party);
 }
 
 /** Instances by where they registered from: who says that he lives names no service. */
@@ -243,12 +250,13 @@ async function maintainAll(asked: Asked, backing: Backing): Promise<Answer> {
 }
 
 async function services(asked: Asked, backing: Backing): Promise<Answer> {
-  const own = (await ownInstances(asked, backing)).map(serviceOf);
+  const instances = await ownInstances(asked, backing);
+  const own = instances.map((instance) => serviceOf(instance, registeredWeight(instance)));
   return json(Object.fromEntries(own.map((service) => [service.ID, service])));
 }
 
 async function checks(asked: Asked, backing: Backing): Promise<Answer> {
-  const own = (await ownInstances(asked, backing)).map(checkOf);
+  const own = (await ownInstances(asked, backing)).map(ownCheckOf);
   return json(Object.fromEntries(own.map((check) => [check.CheckID, check])));
 }
 

@@ -3,29 +3,29 @@
  * since; the answer holds all of the revision that its own index names.
  */
 import type { RollSet, RollWhole } from '../../roll/port.js';
-import { splitOf, weighted } from '../../roll/split.js';
 import { formatHostPort, hostOf } from '../../types/address.js';
-import type { Instance } from '../../types/instance.js';
 import type { Answer, Asked, Backing, GuestRoute } from '../web/guest-api.js';
-import { catalogOf, checkOf, DATACENTER, healthOf, nodeOf, statusOf, tagsOf } from './entries.js';
+import { DATACENTER } from './entries.js';
+import { checksBody, type Endpoint, nodesBody, serviceBody, servicesBody } from './lists.js';
 import { filterOf, partyOf, waitOf } from './question.js';
 
-/** While two versions share the users. Templates hand weights on to HAProxy, which takes no more. */
-const WEIGHT_MAX = 256;
 /** The port by which Consul's servers know each other; programs show it, and call nobody there. */
 const SERVER_PORT = 8300;
 
-export function json(said: unknown, headers: Answer['headers'] = {}): Answer {
-  const body = `${JSON.stringify(said)}\n`;
-  return { headers: { 'content-type': 'application/json', ...headers }, body };
+const JSON_TYPE = { 'content-type': 'application/json' };
+
+export function json(value: unknown): Answer {
+  return { headers: JSON_TYPE, body: `${JSON.stringify(value)}\n` };
 }
 
-function indexed(said: unknown, { changed }: { readonly changed: number }): Answer {
-  return json(said, {
+function indexed(body: Buffer, { changed }: { readonly changed: number }): Answer {
+  const headers = {
+    ...JSON_TYPE,
     'x-consul-index': String(changed),
     'x-consul-knownleader': 'true',
     'x-consul-lastcontact': '0',
-  });
+  };
+  return { headers, body };
 }
 
 async function oneService(asked: Asked, { rolls }: Backing): Promise<RollSet> {
@@ -41,37 +41,27 @@ async function allServices(asked: Asked, { rolls }: Backing): Promise<RollWhole>
   return asked.waiting((signal) => rolls.nextOfAll(party, { ...wait, signal }));
 }
 
-/** Of one service, those that the question wants, each told by `tell`. */
-function instancesOf(tell: (instance: Instance) => unknown): GuestRoute['answer'] {
+function instancesOf(endpoint: Endpoint): GuestRoute['answer'] {
   return async (asked, backing) => {
-    const passes = filterOf(asked.query);
+    const filter = filterOf(asked.query);
     const set = await oneService(asked, backing);
-    const called = weighted(set.instances.filter(passes), splitOf(set.settings), WEIGHT_MAX);
-    return indexed(called.map(tell), set);
+    return indexed(await serviceBody(set, { ...filter, endpoint }, backing.time), set);
   };
 }
 
 async function services(asked: Asked, backing: Backing): Promise<Answer> {
   const whole = await allServices(asked, backing);
-  const named = [...whole.services].map(([name, instances]) => {
-    return [name, [...new Set(instances.flatMap(tagsOf))]];
-  });
-  return indexed(Object.fromEntries(named), whole);
+  return indexed(await servicesBody(whole, backing.time), whole);
 }
 
 async function checks(asked: Asked, backing: Backing): Promise<Answer> {
-  const { state } = asked.names;
   const whole = await allServices(asked, backing);
-  const found = [...whole.services.values()]
-    .flat()
-    .filter((instance) => state === 'any' || statusOf(instance) === state);
-  return indexed(found.map(checkOf), whole);
+  return indexed(await checksBody(whole, asked.names.state!, backing.time), whole);
 }
 
 async function nodes(asked: Asked, backing: Backing): Promise<Answer> {
   const whole = await allServices(asked, backing);
-  const addresses = new Set([...whole.services.values()].flat().map(({ address }) => address));
-  return indexed([...addresses].sort().map(nodeOf), whole);
+  return indexed(await nodesBody(whole, backing.time), whole);
 }
 
 /** Empty while nobody leads. */
@@ -95,9 +85,9 @@ export const CATALOG_ROUTES: readonly GuestRoute[] = [
   { verb: 'GET', path: '/v1/agent/self', answer: self },
   { verb: 'GET', path: '/v1/catalog/datacenters', answer: () => json([DATACENTER]) },
   { verb: 'GET', path: '/v1/catalog/nodes', answer: nodes },
-  { verb: 'GET', path: '/v1/catalog/service/:name', answer: instancesOf(catalogOf) },
+  { verb: 'GET', path: '/v1/catalog/service/:name', answer: instancesOf('catalog') },
   { verb: 'GET', path: '/v1/catalog/services', answer: services },
-  { verb: 'GET', path: '/v1/health/service/:name', answer: instancesOf(healthOf) },
+  { verb: 'GET', path: '/v1/health/service/:name', answer: instancesOf('health') },
   { verb: 'GET', path: '/v1/health/state/:state', answer: checks },
   { verb: 'GET', path: '/v1/status/leader', answer: leader },
 ];

@@ -3,6 +3,8 @@
  * Everything that programs of its users read is said, also where Consul may leave it out.
  */
 import { createHash } from 'node:crypto';
+import { withoutReservedTags } from '../../roll/reserved-tags.js';
+import { receivesTraffic } from '../../roll/routing.js';
 import type { Instance } from '../../types/instance.js';
 import { ownOf } from './own.js';
 
@@ -12,8 +14,12 @@ export const DATACENTER = 'dc1';
 /** A check is all that tells whether an instance may be called. */
 export type Status = 'passing' | 'critical';
 
-export function statusOf({ state }: Pick<Instance, 'state'>): Status {
-  return state === 'UP' ? 'passing' : 'critical';
+/** Some clients read weights as 32-bit integers, and fail on the whole list otherwise. */
+const WEIGHT_MAX = 2 ** 31 - 1;
+
+/** The status of an element of `effectiveInstances`. */
+export function statusOf(instance: Instance): Status {
+  return receivesTraffic(instance) ? 'passing' : 'critical';
 }
 
 /** Of the same address always the same. */
@@ -34,14 +40,16 @@ export function tagsOf(instance: Pick<Instance, 'tags' | 'zone'>): readonly stri
 function metaOf(instance: Instance): Readonly<Record<string, string>> {
   const own = ownOf(instance);
   const all = allTags(instance);
-  return own === undefined ? all : Object.fromEntries(own.meta.map((name) => [name, all[name]!]));
+  if (own === undefined) return all;
+  const names = own.meta.filter((name) => Object.hasOwn(all, name));
+  return Object.fromEntries(names.map((name) => [name, all[name]!]));
 }
 
 function allTags({
   tags,
   zone,
 }: Pick<Instance, 'tags' | 'zone'>): Readonly<Record<string, string>> {
-  return zone === '' ? tags : { ...tags, zone };
+  return { ...withoutReservedTags(tags), ...(zone !== '' && { zone }) };
 }
 
 function idOf(instance: Instance): string {
@@ -56,29 +64,59 @@ export function nodeOf(address: string) {
   };
 }
 
-export function serviceOf(instance: Instance) {
-  const { service, address, port, createRevision, revision } = instance;
+/** The default `weight` is at least 1: Consul refuses 0, and its clients divide by it. */
+export function serviceOf(instance: Instance, weight = Math.max(1, Math.round(instance.weight))) {
   return {
-    ...{ ID: idOf(instance), Service: service, Tags: tagsOf(instance), Meta: metaOf(instance) },
-    ...{ Address: address, Port: port, EnableTagOverride: false },
-    // Consul refuses 0, and its users' programs divide by it.
-    Weights: { Passing: Math.max(1, Math.round(instance.weight)), Warning: 1 },
-    ...{ CreateIndex: createRevision, ModifyIndex: revision },
+    ID: idOf(instance),
+    Service: instance.service,
+    Tags: tagsOf(instance),
+    Meta: metaOf(instance),
+    Address: instance.address,
+    Port: instance.port,
+    EnableTagOverride: false,
+    Weights: { Passing: Math.min(weight, WEIGHT_MAX), Warning: 1 },
+    CreateIndex: instance.createRevision,
+    ModifyIndex: instance.revision,
   };
 }
 
+/** The check of an element of `effectiveInstances`: it passes if the instance receives traffic. */
 export function checkOf(instance: Instance) {
-  const { service, address, revision, createRevision, override, state } = instance;
+  return checkWith(instance, statusOf(instance));
+}
+
+/** The check as the instance's own agent reports it, regardless of routing. */
+export function ownCheckOf(instance: Instance) {
+  return checkWith(instance, instance.state === 'UP' ? 'passing' : 'critical');
+}
+
+function checkWith(instance: Instance, status: Status) {
   const id = idOf(instance);
-  const status = statusOf(instance);
-  const reason = override?.reason || ownOf(instance)?.maintenance;
-  const why = reason ? `: ${reason}` : '';
   return {
-    ...{ Node: address, CheckID: `service:${id}`, Name: `Service '${service}' check` },
-    ...{ Status: status, Notes: '', Output: status === 'passing' ? '' : `${state}${why}` },
-    ...{ ServiceID: id, ServiceName: service, ServiceTags: tagsOf(instance), Type: 'ttl' },
-    ...{ CreateIndex: createRevision, ModifyIndex: revision },
+    Node: instance.address,
+    CheckID: `service:${id}`,
+    Name: `Service '${instance.service}' check`,
+    Status: status,
+    Notes: instance.suspect ? 'suspect' : '',
+    Output: outputOf(instance, status),
+    ServiceID: id,
+    ServiceName: instance.service,
+    ServiceTags: tagsOf(instance),
+    Type: 'ttl',
+    CreateIndex: instance.createRevision,
+    ModifyIndex: instance.revision,
   };
+}
+
+function outputOf(instance: Instance, status: Status): string {
+  const { state, override, suspect, restored } = instance;
+  if (state !== 'UP') {
+    const reason = override?.reason || ownOf(instance)?.maintenance;
+    return reason ? `${state}: ${reason}` : state;
+  }
+  if (restored) return 'suspect: restored from a backup, and has not registered since';
+  if (status === 'critical') return 'no traffic: weight 0 while other instances have a weight';
+  return suspect ? 'suspect: timed out, and is served as a last resort' : '';
 }
 
 export function healthOf(instance: Instance) {

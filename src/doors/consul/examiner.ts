@@ -18,7 +18,6 @@ import {
   CONSUL_CHECK_EVERY_MS_MIN,
   CONSUL_CHECK_WITHIN_MS_MAX,
   CONSUL_CHECKS_AT_ONCE_MAX,
-  CONSUL_PROBES_MAX,
 } from '../../types/limits.js';
 import type { Backing } from '../web/guest-api.js';
 import { type Own, ownOf, type Probe } from './own.js';
@@ -95,7 +94,7 @@ export class Examiner {
     const found = new Map<string, Patient>();
     for (const instance of [...services.values()].flat()) {
       const said = ownOf(instance);
-      const probes = said === undefined ? [] : probesIn(said);
+      const probes = said?.probes ?? [];
       if (probes.length === 0) continue;
       const place = `${instance.service}/${instance.id}`;
       if (memberFor(place, names) !== own) continue;
@@ -139,14 +138,6 @@ export class Examiner {
   }
 }
 
-/** Anybody who registers may have written the tag, and anything into it. */
-function probesIn({ probes = [] }: Own): readonly Probe[] {
-  return probes.slice(0, CONSUL_PROBES_MAX).filter((probe: Partial<Probe> | null) => {
-    const { http, tcp, everyMs, withinMs } = probe ?? {};
-    return typeof (http ?? tcp) === 'string' && everyMs! > 0 && withinMs! > 0;
-  });
-}
-
 function everyMs(probes: readonly Probe[]): number {
   return Math.max(CONSUL_CHECK_EVERY_MS_MIN, Math.min(...probes.map((probe) => probe.everyMs)));
 }
@@ -163,7 +154,7 @@ function timeoutOf({ withinMs }: Probe): number {
 
 /** The session is found by who registered, and spoken to by the member's own right. */
 function inPlaceOf({ by, from }: Own): KeptCaller {
-  const party = { identities: [MEMBER_ITSELF, typeof by === 'string' ? by : `ip:${from}`] };
+  const party = { identities: [MEMBER_ITSELF, by ?? `ip:${from}`] };
   return { party, address: from, timeoutMs: 0 };
 }
 

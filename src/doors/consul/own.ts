@@ -2,7 +2,16 @@
  * What a service that registered by Consul's API has said, and the roll has no place for: it stands in one tag of its own, so that any
  * member gives it back as it was sent. Consul's ids are unique on one machine only, so that of the roll has the machine's address.
  */
+import {
+  type FieldChecks,
+  hasFields,
+  isString,
+  optional,
+  parseReservedTag,
+} from '../../roll/reserved-tags.js';
+import { madeOnce } from '../../types/groups.js';
 import { FIELD_DEFAULTS, type Instance } from '../../types/instance.js';
+import { CONSUL_PROBES_MAX } from '../../types/limits.js';
 
 /** JSON of `Own`. No client of Consul sees it. */
 export const OWN_TAG = 'consul';
@@ -40,32 +49,66 @@ export interface Probe {
   readonly isTrusting?: boolean;
 }
 
+const isBoolean = (value: unknown) => typeof value === 'boolean';
+const isDuration = (value: unknown) => Number.isFinite(value) && (value as number) > 0;
+const listOf =
+  (check: (item: unknown) => boolean, lengthMax = Number.POSITIVE_INFINITY) =>
+  (value: unknown) =>
+    Array.isArray(value) && value.length <= lengthMax && value.every(check);
+
+const PROBE_FIELDS: FieldChecks<Probe> = {
+  http: optional(isString),
+  tcp: optional(isString),
+  everyMs: isDuration,
+  withinMs: isDuration,
+  isTrusting: optional(isBoolean),
+};
+
+function isProbe(value: unknown): boolean {
+  return hasFields<Probe>(value, PROBE_FIELDS) && (value.http ?? value.tcp) !== undefined;
+}
+
+const OWN_FIELDS: FieldChecks<Own> = {
+  id: isString,
+  from: isString,
+  tags: listOf(isString),
+  meta: listOf(isString),
+  ttlMs: optional(isDuration),
+  passing: optional(listOf(isBoolean)),
+  probes: optional(listOf(isProbe, CONSUL_PROBES_MAX)),
+  by: optional(isString),
+  goneAfterMs: optional(isDuration),
+  maintenance: optional(isString),
+};
+
+const parsed = madeOnce((tags: Instance['tags']) => ({
+  own: parseReservedTag<Own>(tags[OWN_TAG], OWN_FIELDS),
+}));
+
+/** Undefined if the instance was not registered by Consul's API, or its tag is malformed. */
 export function ownOf({ tags }: Pick<Instance, 'tags'>): Own | undefined {
-  const text = tags[OWN_TAG];
-  if (text === undefined) return undefined;
-  try {
-    const { id, from, tags: list, meta, ...rest } = JSON.parse(text) as Own;
-    const lists = [list, meta, rest.probes ?? [], rest.passing ?? []];
-    const isOwn = typeof id === 'string' && lists.every(Array.isArray);
-    return isOwn ? { id, from, tags: list, meta, ...rest } : undefined;
-  } catch {
-    // Somebody else has given a tag of this name to his own instance.
-    return undefined;
-  }
+  return tags[OWN_TAG] === undefined ? undefined : parsed(tags).own;
+}
+
+/** The name in a Consul tag such as "version=2". */
+export function tagName(tag: string): string {
+  return tag.split('=', 1)[0]!;
 }
 
 /** For everybody else: "version=2" is a tag with a value. */
 export function rollTags(own: Own, meta: Readonly<Record<string, string>>): Record<string, string> {
-  const tags = own.tags.map((tag) => {
-    const [name = '', ...value] = tag.split('=');
-    return [name, value.join('=')];
-  });
+  const tags = own.tags.map((tag) => [tagName(tag), tag.slice(tagName(tag).length + 1)]);
   return { ...Object.fromEntries(tags), ...meta, [OWN_TAG]: JSON.stringify(own) };
 }
 
 /** Whoever says nothing has 1 in Consul, and 100 here: both must be called as often. */
 export function weightFrom(passing: number): number {
   return passing * FIELD_DEFAULTS.weight;
+}
+
+/** The inverse of `weightFrom`. */
+export function registeredWeight({ weight }: Pick<Instance, 'weight'>): number {
+  return Math.ceil(weight / FIELD_DEFAULTS.weight);
 }
 
 /** A name on the roll has no slash. */

@@ -2,11 +2,10 @@
 import type { Party } from '../../api/others.js';
 import { parseDuration } from '../../types/duration.js';
 import { invalid, RollcallError } from '../../types/errors.js';
-import type { Instance } from '../../types/instance.js';
 import { HTTP_WAIT_MS_MAX } from '../../types/limits.js';
 import { DEFAULT_NAMESPACE, namespaceProblem } from '../../types/namespace.js';
 import type { Asked } from '../web/guest-api.js';
-import { DATACENTER, statusOf, tagsOf } from './entries.js';
+import { DATACENTER } from './entries.js';
 
 /** Where nobody says how long. */
 const WAIT_MS_DEFAULT = 300_000;
@@ -41,18 +40,19 @@ export function waitOf(query: URLSearchParams, random: number): Waiting | undefi
   return { after, waitMs: wantedMs * (1 + random * SPREAD) };
 }
 
+export interface Filter {
+  /** In lower case, sorted and distinct, so that equal filters share a cached response. */
+  readonly tags: readonly string[];
+  readonly passingOnly: boolean;
+}
+
 /** What would narrow the list and is not known here must not be passed over: the caller would call whom he left out. */
-export function filterOf(query: URLSearchParams): (instance: Instance) => boolean {
+export function filterOf(query: URLSearchParams): Filter {
   for (const name of ['filter', 'node-meta'])
     if (query.get(name))
       throw invalid(`"${name}" is not known at this door: leave it out, and filter by "tag"`);
   const wanted = query.getAll('tag').map((tag) => tag.toLowerCase());
   const passing = query.get('passing');
-  const isPassing = passing !== null && passing !== 'false' && passing !== '0';
-  return (instance) => {
-    if (isPassing && statusOf(instance) !== 'passing') return false;
-    if (wanted.length === 0) return true;
-    const tags = new Set(tagsOf(instance).map((tag) => tag.toLowerCase()));
-    return wanted.every((tag) => tags.has(tag));
-  };
+  const passingOnly = passing !== null && passing !== 'false' && passing !== '0';
+  return { tags: [...new Set(wanted)].sort(), passingOnly };
 }

@@ -1,4 +1,5 @@
 /** A registration as Consul's clients write it: names of fields in any case, null for what is not said, and fields that nobody here knows. */
+import { reservedNameProblem } from '../../roll/reserved-tags.js';
 import { parseDuration } from '../../types/duration.js';
 import { invalid } from '../../types/errors.js';
 import {
@@ -8,7 +9,7 @@ import {
   CONSUL_EXAMINED_TTL_MS_MIN,
   CONSUL_PROBES_MAX,
 } from '../../types/limits.js';
-import { type Own, type Probe, rollId, rollTags, weightFrom } from './own.js';
+import { type Own, type Probe, rollId, rollTags, tagName, weightFrom } from './own.js';
 import { placeProblem, type Reach } from './reach.js';
 
 type Said = ReadonlyMap<string, unknown>;
@@ -79,6 +80,8 @@ export function registrationIn(said: Said, { from, by }: Sender, reach: Reach): 
   if (port === 0) throw invalid('Port must be said: callers here are told where to call');
   const tags = listIn(said, 'Tags').map(String);
   const meta = metaIn(said);
+  const problem = reservedNameProblem([...tags.map(tagName), ...Object.keys(meta)]);
+  if (problem !== undefined) throw invalid(problem);
   const checks = checksIn(said, reach);
   const { weight } = weightIn(said);
   const { isPassing = true, ...kept }: Partial<Checks> = checks ?? {};

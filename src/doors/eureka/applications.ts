@@ -3,12 +3,13 @@
  * what has changed since is not told but the whole, which is right after any gap.
  */
 
-import type { RollWhole } from '../../roll/port.js';
-import { unweighted } from '../../roll/split.js';
+import type { RollSet, RollWhole } from '../../roll/port.js';
+import { effectiveInstances } from '../../roll/routing.js';
+import { splitOf } from '../../roll/split.js';
 import { groupBy, madeOnce } from '../../types/groups.js';
 import type { Instance } from '../../types/instance.js';
-import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../types/limits.js';
 import type { Time } from '../../types/ports.js';
+import { BodyCache, encodeInSlices, separated } from '../web/bodies.js';
 import { type Described, describe, statusOf } from './instance.js';
 
 export type Format = 'json' | 'xml';
@@ -51,53 +52,69 @@ const FORMS: Readonly<Record<Format, Form>> = {
 /** Clients read both formats of the same list. */
 const CLASS = 'com.netflix.appinfo.InstanceInfo$DefaultDataCenterInfo';
 
+/** Eureka's clients do not balance by weight. */
+const WEIGHTS = { maxWeight: 'none' } as const;
+
+type Service = Pick<RollSet, 'instances' | 'settings'>;
+
+const bodies = new BodyCache();
+
+/** All applications, encoded once for each revision and format. */
 export function writeAll(
   { services, splits, changed }: Pick<RollWhole, 'services' | 'splits' | 'changed'>,
   format: Format,
   time: Time,
 ): Promise<Buffer> {
-  const called = [...services].map(([name, all]) => unweighted(all, splits.get(name)));
-  const instances = called.flat();
-  return write(instances, FORMS[format].all(changed, hashOf(instances)), { format, time });
+  return bodies.get(services, format, () => {
+    const instances = [...services].flatMap(([name, all]) =>
+      effectiveInstances(all, splits.get(name), WEIGHTS),
+    );
+    const around = FORMS[format].all(changed, hashOf(instances));
+    return encodeInSlices(listTexts(instances, around, format), time);
+  });
 }
 
-/** Of one application. */
+/** One application, encoded once for each revision and format. */
 export function writeOne(
-  instances: readonly Instance[],
+  { instances, settings }: Service,
   format: Format,
   time: Time,
 ): Promise<Buffer> {
-  return write(instances, FORMS[format].one, { format, time });
+  return bodies.get(instances, format, () => {
+    const routed = effectiveInstances(instances, splitOf(settings), WEIGHTS);
+    return encodeInSlices(listTexts(routed, FORMS[format].one, format), time);
+  });
 }
 
-export function instanceText(instance: Instance, format: Format): string {
+/** One instance, also of a version that the lists leave out. Undefined if there is none. */
+export function instanceText(
+  { instances, settings }: Service,
+  id: string,
+  format: Format,
+): string | undefined {
+  const routed = effectiveInstances(instances, splitOf(settings), {
+    ...WEIGHTS,
+    includeIdle: true,
+  });
+  const instance = routed.find((one) => one.id === id);
+  if (instance === undefined) return undefined;
   const text = FORMS[format].instance(instance);
   return format === 'json' ? `{"instance":${text}}` : text;
 }
 
-/** In pieces of some dozen kilobytes, between which others have their turn. */
-async function write(
-  instances: readonly Instance[],
-  [head, end]: Around,
-  { format, time }: { readonly format: Format; readonly time: Time },
-): Promise<Buffer> {
+function* listTexts(instances: readonly Instance[], [head, end]: Around, format: Format) {
   const { application, instance: textOf, between } = FORMS[format];
-  const pieces: Buffer[] = [];
-  let [text, count] = [head, 0];
-  // Names in capitals are what clients know them by: services that differ in nothing else are one application.
+  let separator = '';
+  yield head;
+  // Clients use upper-case names, so services that differ only in case are one application.
   for (const [name, own] of groupBy(instances, ({ service }) => service.toUpperCase())) {
     const [before, behind] = application(name);
-    text += `${count === 0 ? '' : between}${before}`;
-    for (const instance of own) {
-      text += `${instance === own[0] ? '' : between}${textOf(instance)}`;
-      if (++count % HTTP_INSTANCES_AT_ONCE_MAX > 0) continue;
-      pieces.push(Buffer.from(text));
-      text = '';
-      await new Promise<void>((resolve) => time.defer(resolve));
-    }
-    text += behind;
+    yield separator + before;
+    yield* separated(own, textOf, between);
+    yield behind;
+    separator = between;
   }
-  return Buffer.concat([...pieces, Buffer.from(text + end)]);
+  yield end;
 }
 
 /** "DOWN_1_UP_9_": how many are in which status. */

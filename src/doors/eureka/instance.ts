@@ -3,6 +3,15 @@
  * its own, so that others get it as it was sent.
  */
 
+import {
+  type FieldChecks,
+  isString,
+  optional,
+  parseReservedTag,
+  reservedNameProblem,
+  withoutReservedTags,
+} from '../../roll/reserved-tags.js';
+import { receivesTraffic } from '../../roll/routing.js';
 import { isLoopback, parseIp } from '../../types/address.js';
 import { invalid } from '../../types/errors.js';
 import type { Instance, InstanceState } from '../../types/instance.js';
@@ -10,7 +19,10 @@ import { SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from '../../types/limi
 import { numberOf, type Said, textOf } from './said.js';
 
 /** JSON of `Kept`. No client of Eureka sees it. */
-const OWN_TAG = 'eureka';
+export const OWN_TAG = 'eureka';
+/** The metadata key that marks a suspect. */
+const SUSPECT_KEY = 'rollcall.suspect';
+const INT_MAX = 2 ** 31 - 1;
 /** Where a client says nothing of its lease. */
 const DURATION_SECONDS = 90;
 const RENEWAL_SECONDS = 30;
@@ -26,8 +38,10 @@ const STATE: Readonly<Record<string, InstanceState>> = {
   ...{ DOWN: 'DOWN', OUT_OF_SERVICE: 'DRAINING' },
 };
 
-export function statusOf({ state }: Pick<Instance, 'state'>): Status {
-  return STATUS[state];
+/** The status of an element of `effectiveInstances`: UP only if it receives traffic. */
+export function statusOf(instance: Pick<Instance, 'state' | 'weight'>): Status {
+  const status = STATUS[instance.state];
+  return status === 'UP' && !receivesTraffic(instance) ? 'OUT_OF_SERVICE' : status;
 }
 
 export function stateOf(status: string): InstanceState {
@@ -51,14 +65,24 @@ interface Kept {
   readonly dirtyAt?: number;
 }
 
+const KEPT_FIELDS: FieldChecks<Kept> = {
+  hostName: optional(isString),
+  ipAddr: optional(isString),
+  homePageUrl: optional(isString),
+  statusPageUrl: optional(isString),
+  healthCheckUrl: optional(isString),
+  durationInSecs: optional(Number.isFinite),
+  renewalIntervalInSecs: optional(Number.isFinite),
+  dirtyAt: optional(Number.isFinite),
+};
+
 function keptIn({ tags }: Pick<Instance, 'tags'>): Kept {
-  try {
-    const kept: unknown = JSON.parse(tags[OWN_TAG] ?? '{}');
-    return typeof kept === 'object' && kept !== null ? kept : {};
-  } catch {
-    // Somebody else has given a tag of this name to his own instance.
-    return {};
-  }
+  return parseReservedTag<Kept>(tags[OWN_TAG], KEPT_FIELDS) ?? {};
+}
+
+/** Java clients fail on the whole list if one number does not fit its `int` or `long` field. */
+function toInteger(value: number, max = Number.MAX_SAFE_INTEGER): number {
+  return Math.min(Math.max(Math.ceil(value), 0), max);
 }
 
 /** As both formats have it. A text for whatever is no list of names. */
@@ -79,8 +103,9 @@ export interface Described {
 }
 
 export function describe(instance: Instance): Described {
-  const { service, id, address, port, protocol, zone, weight, registeredAt } = instance;
-  const { [OWN_TAG]: _, ...tags } = instance.tags;
+  const { service, id, address, port, protocol, zone, weight, suspect } = instance;
+  const registeredAt = toInteger(instance.registeredAt);
+  const tags = Object.entries(withoutReservedTags(instance.tags));
   const kept = keptIn(instance);
   const { durationInSecs = DURATION_SECONDS, renewalIntervalInSecs = RENEWAL_SECONDS } = kept;
   const { homePageUrl, statusPageUrl, healthCheckUrl } = kept;
@@ -90,22 +115,25 @@ export function describe(instance: Instance): Described {
     ...{ hostName: kept.hostName ?? address, ipAddr: kept.ipAddr ?? address },
     status: statusOf(instance),
     metadata: {
-      ...tags,
+      // Java clients read "@class" as the name of a class to load.
+      ...Object.fromEntries(tags.filter(([name]) => !name.startsWith('@'))),
       ...(zone !== '' && { zone }),
       ...(weight !== 100 && { weight: `${weight}` }),
+      ...(suspect && { [SUSPECT_KEY]: 'true' }),
     },
     urls: Object.fromEntries(
       Object.entries(urls).filter((said): said is [string, string] => said[1] !== undefined),
     ),
     renewal: {
-      ...{ renewalIntervalInSecs, durationInSecs, registrationTimestamp: registeredAt },
-      ...{
-        lastRenewalTimestamp: registeredAt,
-        evictionTimestamp: 0,
-        serviceUpTimestamp: registeredAt,
-      },
+      renewalIntervalInSecs: toInteger(renewalIntervalInSecs, INT_MAX),
+      durationInSecs: toInteger(durationInSecs, INT_MAX),
+      registrationTimestamp: registeredAt,
+      lastRenewalTimestamp: registeredAt,
+      evictionTimestamp: 0,
+      serviceUpTimestamp: registeredAt,
     },
-    ...{ updatedAt: registeredAt, dirtyAt: kept.dirtyAt ?? registeredAt },
+    updatedAt: registeredAt,
+    dirtyAt: toInteger(kept.dirtyAt ?? registeredAt),
   };
 }
 
@@ -180,8 +208,10 @@ function portIn(said: unknown): { readonly port: number; readonly isOn: boolean 
 /** Clients add names of their languages' classes. Eureka knows texts alone. */
 function tagsIn(metadata: unknown): Record<string, string> {
   if (typeof metadata !== 'object' || metadata === null) return {};
+  const problem = reservedNameProblem(Object.keys(metadata));
+  if (problem !== undefined) throw invalid(`metadata: ${problem}`);
   const said = Object.entries(metadata).filter(
-    ([name, value]) => !name.startsWith('@') && name !== OWN_TAG && typeof value !== 'object',
+    ([name, value]) => !name.startsWith('@') && typeof value !== 'object',
   );
   return Object.fromEntries(said.map(([name, value]) => [name, String(value)]));
 }

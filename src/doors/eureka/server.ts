@@ -1,13 +1,10 @@
 /** The Eureka door: clients of Eureka register at any member and follow the roll, and stay as they are. */
 
 import type { KeptCaller } from '../../api/kept.js';
-import type { RollWhole } from '../../roll/port.js';
-import { splitOf, unweighted } from '../../roll/split.js';
 import { stateNumber } from '../../rpc/convert.js';
 import { fromJson } from '../../rpc/json.js';
 import type { DoorContext, OpenDoor } from '../../server/door.js';
 import { type ErrorCode, isRollcallError } from '../../types/errors.js';
-import { madeOnce } from '../../types/groups.js';
 import { EUREKA_HEARS_MS } from '../../types/limits.js';
 import {
   type Answer,
@@ -19,7 +16,7 @@ import {
 } from '../web/guest-api.js';
 import { openGuestDoor } from '../web/guests.js';
 import { type Format, instanceText, writeAll, writeOne } from './applications.js';
-import { isOutdated, registrationIn, stateOf } from './instance.js';
+import { isOutdated, OWN_TAG, registrationIn, stateOf } from './instance.js';
 import { instanceIn } from './said.js';
 
 /** Clients that say nothing of a format read XML. */
@@ -31,11 +28,6 @@ function answerIn(format: Format, body: string | Buffer): Answer {
   return { headers: { 'content-type': `application/${format}` }, body };
 }
 
-/** Written once for all who ask until something changes: everybody asks for everything. */
-const written = madeOnce((_: RollWhole['services']): Partial<Record<Format, Promise<Buffer>>> => {
-  return {};
-});
-
 /** Of every service. */
 const ALL = '';
 
@@ -44,9 +36,7 @@ async function applications(asked: Asked, { rolls, service, time }: Backing): Pr
   // How often he asks is not to be seen where several clients share an address.
   service.readers.heard(ALL, EUREKA_HEARS_MS);
   const format = formatFor(asked);
-  const known = written(whole.services);
-  known[format] ??= writeAll(whole, format, time);
-  return answerIn(format, await known[format]);
+  return answerIn(format, await writeAll(whole, format, time));
 }
 
 async function setOf({ names, identities }: Asked, { rolls }: Backing) {
@@ -55,20 +45,16 @@ async function setOf({ names, identities }: Asked, { rolls }: Backing) {
 }
 
 async function application(asked: Asked, backing: Backing): Promise<Answer> {
-  const { instances, settings } = await setOf(asked, backing);
-  if (instances.length === 0) return { status: 404 };
+  const set = await setOf(asked, backing);
+  if (set.instances.length === 0) return { status: 404 };
   const format = formatFor(asked);
-  return answerIn(
-    format,
-    await writeOne(unweighted(instances, splitOf(settings)), format, backing.time),
-  );
+  return answerIn(format, await writeOne(set, format, backing.time));
 }
 
 async function instance(asked: Asked, backing: Backing): Promise<Answer> {
-  const found = (await setOf(asked, backing)).instances.find(({ id }) => id === asked.names.id);
-  if (found === undefined) return { status: 404 };
   const format = formatFor(asked);
-  return answerIn(format, instanceText(found, format));
+  const text = instanceText(await setOf(asked, backing), asked.names.id!, format);
+  return text === undefined ? { status: 404 } : answerIn(format, text);
 }
 
 const BELOW_APPS = [
@@ -113,7 +99,7 @@ export function openEurekaDoor(context: DoorContext): Promise<OpenDoor> {
 const PATIENCE_MS = 4_000;
 
 function callerOf({ identities, address }: Asked): KeptCaller {
-  return { party: { identities }, address, timeoutMs: PATIENCE_MS };
+  return { party: { identities }, address, timeoutMs: PATIENCE_MS, ownTag: OWN_TAG };
 }
 
 function placeOf({ names }: Asked) {

@@ -34,6 +34,29 @@ test.each(['HTTP', 'TCP'])(
   },
 );
 
+test.each([
+  ['gets no response makes a suspect', 'silent', { state: 'UP', suspect: true }],
+  ['is refused makes no suspect', 'refusing', { state: 'DOWN', suspect: undefined }],
+])('an HTTP check that %s', async (_, Name, expected) => {
+  // Below the protection threshold a single suspect is listed.
+  await consul.roll.admin.setService(Name, { minimumHealthy: 50 });
+  let isResponding = true;
+  const { server, port } = await serve((_, response) => isResponding && response.end());
+  const Check = { HTTP: `http://127.0.0.1:${port}/`, Interval: '1s', Timeout: '300ms' };
+  await register({ Name, Port: port, Check });
+  await becomes(Name, 'passing');
+  isResponding = false;
+  if (Name === 'refusing') server.close();
+  const read = async () => {
+    await consul.harness.time.advance(500);
+    const [instance] = (await consul.roll.instances(Name)).instances;
+    return { state: instance?.state, suspect: instance?.suspect };
+  };
+  await expect.poll(read, { interval: 50 }).toEqual(expected);
+  // The result is stable: a suspect would have been listed by now.
+  expect(await read()).toEqual(expected);
+});
+
 test('a redirection is not followed', async () => {
   let visits = 0;
   const inner = await serve((_, response) => response.end(String(++visits)));

@@ -6,7 +6,6 @@ import { fieldNames } from '../../../rpc/json.js';
 import { madeOnce } from '../../../types/groups.js';
 import type { Instance } from '../../../types/instance.js';
 import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../types/limits.js';
-import type { Time } from '../../../types/ports.js';
 
 /** What JSON says of the fields that an instance may lack. */
 const ABSENT: Readonly<Record<string, unknown>> = { override: null, suspect: false };
@@ -30,33 +29,4 @@ export function* instancesTexts(
     const piece = instances.slice(from, from + HTTP_INSTANCES_AT_ONCE_MAX);
     yield `${from === 0 ? '' : between}${piece.map(textOf).join(between)}`;
   }
-}
-
-type ListWriter = (instances: readonly Instance[], time: Pick<Time, 'defer'>) => Promise<Buffer>;
-
-/** Writes all of them at once, each on a line. The same list is written once, also for those who ask meanwhile. */
-export function listWriter(textOf: (instance: Instance) => string): ListWriter {
-  const lists = new WeakMap<readonly Instance[], Promise<Buffer>>();
-  return (instances, time) => {
-    const known = lists.get(instances);
-    if (known !== undefined) return known;
-    const written = writeAll(instances, time, textOf);
-    lists.set(instances, written);
-    return written;
-  };
-}
-
-export const instancesBytes = listWriter(instanceText);
-
-async function writeAll(
-  instances: readonly Instance[],
-  { defer }: Pick<Time, 'defer'>,
-  textOf: (instance: Instance) => string,
-): Promise<Buffer> {
-  const pieces: Buffer[] = [];
-  for (const text of instancesTexts(instances, ',\n', textOf)) {
-    if (pieces.length > 0) await new Promise<void>((resolve) => defer(resolve));
-    pieces.push(Buffer.from(text));
-  }
-  return Buffer.concat(pieces);
 }

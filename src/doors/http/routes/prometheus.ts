@@ -2,12 +2,17 @@
  * Instances as Prometheus' http_sd_configs take them. It keeps its targets on any error and drops them on an empty list, and refuses
  * a whole answer for one value that is no text, or one field that it does not know.
  */
+import { withoutReservedTags } from '../../../roll/reserved-tags.js';
+import { effectiveInstances, receivesTraffic } from '../../../roll/routing.js';
+import { splitOf } from '../../../roll/split.js';
 import { type JsonSchema, objectOf } from '../../../rpc/json.js';
 import { formatHostPort } from '../../../types/address.js';
 import type { Instance } from '../../../types/instance.js';
+import type { Time } from '../../../types/ports.js';
+import type { Split } from '../../../types/split.js';
+import { BodyCache, encodeInSlices, separated } from '../../web/bodies.js';
 import { send } from '../answer.js';
 import { partyOf, type Request, type Said } from './asked.js';
-import { listWriter } from './instance-text.js';
 import type { Parts } from './route.js';
 
 export const TARGETS: JsonSchema = {
@@ -22,7 +27,9 @@ export const TARGETS: JsonSchema = {
   }),
 };
 
-const targetsBytes = listWriter(targetText);
+const bodies = new BodyCache();
+/** The latest encoding of each instance. Its effective weight also depends on the others. */
+const texts = new WeakMap<Instance, { readonly weight: number; readonly text: string }>();
 /** Whoever measures servers does not call them: none that drains has to wait for him. */
 const NOW = { after: 0, waitMs: 0 };
 
@@ -32,33 +39,59 @@ export async function listTargets(
   { rolls, context }: Parts,
   { service }: Said,
 ): Promise<Response> {
-  const party = partyOf(c);
-  const lists =
-    service === undefined
-      ? [...(await rolls.nextOfAll(party, NOW)).services.values()]
-      : [(await rolls.next(service as string, party, NOW)).instances];
   const lines: (string | Buffer)[] = [];
-  for (const instances of lists) {
-    if (instances.length === 0) continue;
-    lines.push(lines.length === 0 ? '[\n' : ',\n', await targetsBytes(instances, context.ports));
+  for (const target of await servicesOf(c, rolls, service as string | undefined)) {
+    if (target.instances.length === 0) continue;
+    lines.push(lines.length === 0 ? '[\n' : ',\n', await targetsBytes(target, context.ports));
   }
   const headers = { 'content-type': 'application/json', 'cache-control': 'no-cache' };
   return send(c, lines.length === 0 ? '[]\n' : [...lines, '\n]\n'], headers);
 }
 
-function targetText(instance: Instance): string {
+interface Service {
+  readonly instances: readonly Instance[];
+  readonly split: Split | undefined;
+}
+
+async function servicesOf(c: Request, rolls: Parts['rolls'], name?: string): Promise<Service[]> {
+  if (name !== undefined) {
+    const { instances, settings } = await rolls.next(name, partyOf(c), NOW);
+    return [{ instances, split: splitOf(settings) }];
+  }
+  const { services, splits } = await rolls.nextOfAll(partyOf(c), NOW);
+  return [...services].map(([service, instances]) => ({ instances, split: splits.get(service) }));
+}
+
+function targetsBytes({ instances, split }: Service, time: Pick<Time, 'defer'>): Promise<Buffer> {
+  return bodies.get(instances, JSON.stringify(split ?? null), () => {
+    const routed = effectiveInstances(instances, split, { includeIdle: true });
+    const textOf = ([i, effective]: [number, Instance]) =>
+      targetText(instances[i]!, receivesTraffic(effective) ? effective.weight : 0);
+    return encodeInSlices(separated(routed.entries(), textOf, ',\n'), time);
+  });
+}
+
+function targetText(instance: Instance, effectiveWeight: number): string {
+  const cached = texts.get(instance);
+  if (cached?.weight === effectiveWeight) return cached.text;
   const { address, port, ports } = instance;
   const targets = [formatHostPort(address, ports.metrics ?? port)];
-  return JSON.stringify({ targets, labels: labelsOf(instance) });
+  const text = JSON.stringify({ targets, labels: labelsOf(instance, effectiveWeight) });
+  texts.set(instance, { weight: effectiveWeight, text });
+  return text;
 }
 
 /** Prometheus drops labels that begin with `__meta_` unless a rule copies them, so no series gets a label that nobody asked for. */
-function labelsOf(instance: Instance): Readonly<Record<string, string>> {
+function labelsOf(instance: Instance, effectiveWeight: number): Readonly<Record<string, string>> {
   const { service, id, address, port, url, protocol, zone, state, weight, tags, ports } = instance;
   const said = { service, id, address, port, url, protocol, zone, state, weight };
   const named = [
     ...Object.entries(said),
-    ...Object.entries(tags).map(([name, value]) => [`tag_${name}`, value] as const),
+    ['effective_weight', effectiveWeight] as const,
+    ['suspect', instance.suspect === true] as const,
+    ...Object.entries(withoutReservedTags(tags)).map(
+      ([name, value]) => [`tag_${name}`, value] as const,
+    ),
     ...Object.entries(ports).map(([name, value]) => [`port_${name}`, value] as const),
   ];
   return Object.fromEntries(

@@ -1,9 +1,10 @@
 /** The instances of a service over HTTP: who is there, waiting for a change, and registering by saying so again. */
 import { CATALOG } from '../../../api/catalog.js';
 import type { KeptCaller } from '../../../api/kept.js';
-import { passes } from '../../../roll/filter.js';
+import { filterText, passes } from '../../../roll/filter.js';
 import type { RollSet } from '../../../roll/port.js';
-import { calledBy, calledOf, splitOf } from '../../../roll/split.js';
+import { effectiveInstancesOf, endpointsForKey } from '../../../roll/routing.js';
+import { splitOf } from '../../../roll/split.js';
 import { instanceMessage } from '../../../rpc/convert.js';
 import { fromJson, toJson } from '../../../rpc/json.js';
 import type { Service } from '../../../server/service.js';
@@ -14,14 +15,17 @@ import {
   type InstanceFilter,
   type InstanceState,
 } from '../../../types/instance.js';
-import { HTTP_WAIT_MS_MAX } from '../../../types/limits.js';
+import { HTTP_ANSWER_AT_ONCE_BYTES_MAX, HTTP_WAIT_MS_MAX } from '../../../types/limits.js';
 import { adviseOn, describeReason } from '../../../words/reasons.js';
+import { BodyCache, encodeInSlices, separated } from '../../web/bodies.js';
 import { lineOf, send, sendJson } from '../answer.js';
 import { durationOf, jsonOf, partyOf, type Request, type Said } from './asked.js';
 import { wantsEvents } from './event-text.js';
-import { instancesBytes, instanceText } from './instance-text.js';
+import { instanceText } from './instance-text.js';
 import { followService } from './roll-stream.js';
 import { actorOf, type Parts, talk } from './route.js';
+
+const bodies = new BodyCache();
 
 export async function readService(c: Request, parts: Parts, query: Said): Promise<Response> {
   const [wait, filter] = [waitOf(query), filterOf(query)];
@@ -32,34 +36,54 @@ export async function readService(c: Request, parts: Parts, query: Said): Promis
   const set = await (wait === undefined
     ? parts.rolls.read(c.req.param('service')!, partyOf(c))
     : nextSet(c, parts, wait));
-  return shown(c, parts, { set, filter });
+  return shown(c, parts, { set, filter, hasWaited: wait !== undefined });
 }
 
 async function nextSet(c: Request, { rolls, streams }: Parts, wait: Wait): Promise<RollSet> {
   const leave = streams.waiters.enter(lineOf(c.env.incoming!), c.get('visitor').identities);
   try {
     const { signal } = c.req.raw;
-    return await rolls.next(c.req.param('service')!, partyOf(c), { ...wait, signal });
+    const set = await rolls.next(c.req.param('service')!, partyOf(c), { ...wait, signal });
+    await c.get('turns').wait();
+    return set;
   } finally {
     leave();
   }
+}
+
+interface Listing {
+  readonly set: RollSet;
+  readonly filter: InstanceFilter | undefined;
+  readonly hasWaited: boolean;
 }
 
 /** Those that pass the filter; the set's own change counts, whatever it was. */
 async function shown(
   c: Request,
   { context }: Parts,
-  { set, filter }: { readonly set: RollSet; readonly filter: InstanceFilter | undefined },
+  { set, filter, hasWaited }: Listing,
 ): Promise<Response> {
   const { revision, changed, history } = set;
   const tag = `"${history}:${changed}"`;
   const headers = { etag: tag, 'cache-control': 'no-cache', ...ageIn(context.service) };
   if (c.req.header('if-none-match') === tag) return send(c, '', headers, 304);
-  const list = await instancesBytes(calledOf(set, filter), context.ports);
+  const list = await bodies.get(set.instances, filterText(filter), () => {
+    const routed = effectiveInstancesOf(set, withoutStates(filter));
+    const listed = routed.filter((instance) => passes(instance, filter));
+    return encodeInSlices(separated(listed, instanceText, ',\n'), context.ports);
+  });
+  // Long polls that share a body all resume when it is encoded. `send` paces large bodies itself.
+  if (hasWaited && list.length <= HTTP_ANSWER_AT_ONCE_BYTES_MAX)
+    await c.get('turns').wait(list.length);
   const line = list.length === 0 ? '' : '\n';
   const rest = `],"revision":${revision},"changed":${changed},"history":"${history}"}\n`;
   const json = { ...headers, 'content-type': 'application/json' };
   return send(c, [`{"instances":[${line}`, list, `${line}${rest}`], json);
+}
+
+/** Tags and zone select the instances to route among; states only narrow the result. */
+function withoutStates(filter: InstanceFilter | undefined): InstanceFilter | undefined {
+  return filter && { ...filter, states: undefined };
 }
 
 /** Without a leader this member tells what it knew last: so old the answer may be, in seconds. */
@@ -143,11 +167,13 @@ export async function pickInstance(c: Request, { rolls }: Parts, query: Said): P
   // He uses it at once: no server that drains has to wait for him.
   const { instances, settings } = await rolls.next(service, partyOf(c), { after: 0, waitMs: 0 });
   const filter = filterOf(query);
-  const isUp = (one: Instance) => one.state === 'UP' && passes(one, filter);
-  const up = instances.filter(isUp);
+  const selector = withoutStates(filter);
+  const matching = instances.filter((one) => passes(one, selector));
   // Requests that name no user are split at random.
   const key = (query.key as string | undefined) ?? String(Math.random());
-  const picked = pickFrom(calledBy(up, splitOf(settings), key), Math.random());
+  const endpoints = endpointsForKey(matching, splitOf(settings), key);
+  const candidates = endpoints.filter((one) => passes(one, filter));
+  const picked = pickFrom(candidates, Math.random());
   if (picked === undefined) {
     const those = filter === undefined ? '' : ' that passes the filter';
     throw new RollcallError('NO_INSTANCE', `no instance of ${service} is UP${those}`);
@@ -159,10 +185,8 @@ export async function pickInstance(c: Request, { rolls }: Parts, query: Said): P
   return sendJson(c, `${instanceText(picked)}\n`, headers);
 }
 
-/** Suspects only when there is nobody else, and weights of 0 only when all have them. `at`: from 0 to below 1. */
-function pickFrom(up: readonly Instance[], at: number): Instance | undefined {
-  const certain = up.filter(({ suspect }) => suspect !== true);
-  const candidates = certain.length > 0 ? certain : up;
+/** Picks by weight; weights that are all 0 mean equal shares. `at` is in [0, 1). */
+function pickFrom(candidates: readonly Instance[], at: number): Instance | undefined {
   const total = candidates.reduce((sum, { weight }) => sum + weight, 0);
   if (total === 0) return candidates[Math.floor(at * candidates.length)];
   let rest = at * total;

@@ -2,11 +2,14 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OWN_TAG } from '../../../../src/doors/consul/own.js';
+import { MIRRORED_FROM } from '../../../../src/roll/reserved-tags.js';
 import { ConsulHarness } from '../../../support/doors/consul/asking.js';
 import { checkStatus, serve } from '../../../support/doors/consul/checks.js';
 
 /** Several looks of a member. */
 const WHILE_MS = 2_500;
+/** Any client can claim to be a mirror, and so write the reserved tag. */
+const AS_MIRROR = { [MIRRORED_FROM]: 'forged' };
 
 let consul: ConsulHarness;
 beforeAll(async () => {
@@ -22,7 +25,7 @@ test('a tag that somebody wrote himself makes no member change what belongs to o
   await register({ Name: 'forged', ID: 'a', Port: 1, Check });
   const [held] = (await consul.roll.instances('forged')).instances;
   // Its session lives on, and the place is somebody else's now: he says of himself what the first one said.
-  const tags = { [OWN_TAG]: held!.tags[OWN_TAG]! };
+  const tags = { ...AS_MIRROR, [OWN_TAG]: held!.tags[OWN_TAG]! };
   await consul.roll.register(
     'forged',
     { port: 2, address: '10.0.0.1', tags },
@@ -39,7 +42,7 @@ test('a tag that somebody wrote himself makes no member change what belongs to o
 
 test('nothing that is written into a tag keeps a member from looking after others', async () => {
   const { port } = await serve((_, response) => response.end());
-  const own = { id: 'x', from: 1, tags: [], meta: [], by: {} };
+  const own = { id: 'x', from: '', tags: [], meta: [] };
   const probe = { everyMs: 1e9, withinMs: 1e9 };
   const many = Array.from({ length: 1_000 }, () => ({ ...probe, tcp: `127.0.0.1:${port}` }));
   const forged = [
@@ -51,7 +54,7 @@ test('nothing that is written into a tag keeps a member from looking after other
     [{ tcp: '' }],
   ];
   for (const [i, probes] of forged.entries()) {
-    const tags = { [OWN_TAG]: JSON.stringify({ ...own, probes }) };
+    const tags = { ...AS_MIRROR, [OWN_TAG]: JSON.stringify({ ...own, probes }) };
     await consul.roll.register('odd', { port: 1, address: '10.0.0.1', tags }, { id: `${i}` });
   }
   const Check = { TCP: `127.0.0.1:${port}`, Interval: '1s' };

@@ -4,10 +4,10 @@ import type { IncomingMessage } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { instancesBytes } from '../../../../src/doors/http/routes/instance-text.js';
 import { readBody, Turns } from '../../../../src/doors/web/bounds.js';
 import { systemTime } from '../../../../src/time/system.js';
 import {
+  HTTP_ANSWER_AT_ONCE_BYTES_MAX,
   HTTP_BODIES_BYTES_MAX,
   HTTP_CONNECTIONS_MAX,
   HTTP_REQUESTS_AHEAD_MAX,
@@ -15,7 +15,6 @@ import {
 import { SharedCount } from '../../../../src/types/shares.js';
 import { HttpHarness } from '../../../support/doors/http/asking.js';
 import { until } from '../../../support/drill.js';
-import { instance } from '../../../support/instance.js';
 
 let http: HttpHarness;
 beforeAll(async () => {
@@ -91,18 +90,13 @@ test('what a client does not read is counted as that of all others, and too much
   expect((await http.ask('/values/large')).status).toBe(200);
 });
 
-test('a list is written once for all who ask for it at the same time', async () => {
-  const instances = Array.from({ length: 300 }, (_, i) => instance({ id: `i${i}` }));
-  const [first, second] = [0, 1].map(() => instancesBytes(instances, systemTime));
-  expect(await second).toBe(await first);
-  expect(JSON.parse(`[${await first}]`)).toHaveLength(300);
-});
-
 test('others have their turn between two long answers', async () => {
-  const turns = new Turns(systemTime, { share: 1 });
+  const turns = new Turns(systemTime, { share: HTTP_ANSWER_AT_ONCE_BYTES_MAX });
   const order: string[] = [];
   setImmediate(() => setImmediate(() => order.push('other')));
-  const long = ['first', 'second'].map((name) => turns.next(1).then(() => order.push(name)));
+  const long = ['first', 'second'].map((name) =>
+    turns.next(HTTP_ANSWER_AT_ONCE_BYTES_MAX).then(() => order.push(name)),
+  );
   await Promise.all(long);
   expect(order).toEqual(['first', 'other', 'second']);
 });

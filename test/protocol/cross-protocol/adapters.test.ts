@@ -1,0 +1,179 @@
+/** Routing and reserved tags in the Consul, Eureka, DNS, REST and Prometheus adapters. */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { openConsulDoor } from '../../../src/doors/consul/server.js';
+import { openDnsDoor } from '../../../src/doors/dns/server.js';
+import { openEurekaDoor } from '../../../src/doors/eureka/server.js';
+import { openHttpDoor } from '../../../src/doors/http/server.js';
+import { fieldsOf } from '../../../src/roll/split.js';
+import { connect } from '../../support/client.js';
+import { askAt, untilServing } from '../../support/doors/dns/ask.js';
+import { Harness } from '../../support/doors/grpc/harness.js';
+import { errorWith, mentioning } from '../../support/errors.js';
+
+const [CONSUL, EUREKA, REST, DNS] = [1, 2, 3, 4];
+
+let harness: Harness;
+let client: ReturnType<typeof connect>;
+const addressOf = (listener: number) => harness.member.doors[listener]!.address;
+
+beforeAll(async () => {
+  harness = await Harness.start({
+    further: [openConsulDoor, openEurekaDoor, openHttpDoor, openDnsDoor],
+  });
+  client = connect(harness.address);
+  await untilServing(addressOf(DNS));
+  await create('weights', { 1: {}, 2: { weight: 0, tags: { spare: 'yes' } } });
+  await create('suspects', { 1: { suspect: 'session', tags: { role: 'primary' } } });
+  await create('mixed', { 1: { suspect: 'session' }, 2: {} });
+  await create('split', { 1: {}, 2: { tags: { version: '2' } } });
+  const fields = fieldsOf({ tag: 'version', value: '2', weight: 0, seed: 's' });
+  await client.admin.setService('split', { fields });
+});
+afterAll(async () => {
+  await client.close();
+  await harness.stop();
+});
+
+/** Writes the nodes directly. Instance N has the id N and the address 10.0.0.N. */
+async function create(service: string, instances: Record<number, object>): Promise<void> {
+  for (const [id, fields] of Object.entries(instances)) {
+    const data = JSON.stringify({ address: `10.0.0.${id}`, port: 80, state: 'UP', ...fields });
+    await client.create(`/services/${service}/${id}`, data, { parents: true });
+  }
+}
+
+function request(listener: number, path: string, init: RequestInit = {}): Promise<Response> {
+  const headers = { accept: 'application/json', 'content-type': 'application/json' };
+  return fetch(`http://${addressOf(listener)}${path}`, { headers, ...init });
+}
+
+async function get(listener: number, path: string) {
+  return JSON.parse(await (await request(listener, path)).text());
+}
+
+async function resolve(name: string) {
+  const { answers = [] } = await askAt(addressOf(DNS))(`${name}.rollcall.internal`, 'A');
+  return answers.map((answer) => (answer as { data: string }).data).sort();
+}
+
+describe('an instance with weight 0 beside a weighted one', () => {
+  const critical = { ServiceID: '2', Status: 'critical', Output: mentioning('weight 0') };
+
+  test('is critical in Consul, with the reason', async () => {
+    expect(await get(CONSUL, '/v1/health/service/weights')).toMatchObject([
+      { Checks: [{ Status: 'passing', Output: '' }] },
+      { Checks: [critical] },
+    ]);
+    expect(await get(CONSUL, '/v1/health/state/critical')).toMatchObject([critical]);
+  });
+
+  test.each(['health', 'catalog'])('is absent from %s/service?passing', async (endpoint) => {
+    expect(await get(CONSUL, `/v1/${endpoint}/service/weights?passing`)).toHaveLength(1);
+  });
+
+  test('receives traffic from a caller that selects it by its tag', async () => {
+    expect(await get(CONSUL, '/v1/health/service/weights?passing&tag=spare=yes')).toHaveLength(1);
+    expect(await get(REST, '/api/v1/services/weights/pick?tag=spare=yes')).toMatchObject({
+      id: '2',
+    });
+    expect(await resolve('spare-yes.weights')).toEqual(['10.0.0.2']);
+  });
+
+  test('is OUT_OF_SERVICE in Eureka, also in the hash code', async () => {
+    const out = { instanceId: '2', status: 'OUT_OF_SERVICE' };
+    const { application } = await get(EUREKA, '/eureka/apps/WEIGHTS');
+    expect(application.instance).toMatchObject([{ status: 'UP' }, out]);
+    expect(await get(EUREKA, '/eureka/apps/WEIGHTS/2')).toMatchObject({ instance: out });
+    const { applications } = await get(EUREKA, '/eureka/apps');
+    expect(applications.apps__hashcode).toMatch(/^OUT_OF_SERVICE_1_UP_/);
+  });
+});
+
+describe('the version at 0 % of a split', () => {
+  test('is not passing in Consul and not UP in Eureka', async () => {
+    const passing: { ServiceName: string }[] = await get(CONSUL, '/v1/health/state/passing');
+    expect(passing.filter(({ ServiceName }) => ServiceName === 'split')).toMatchObject([
+      { ServiceID: '1' },
+    ]);
+    expect((await get(EUREKA, '/eureka/apps/SPLIT/2')).instance.status).toBe('OUT_OF_SERVICE');
+  });
+
+  test('is a Prometheus target with effective weight 0', async () => {
+    expect(await get(REST, '/api/v1/prometheus?service=split')).toMatchObject([
+      { labels: { __meta_rollcall_effective_weight: '100', __meta_rollcall_suspect: 'false' } },
+      { labels: { __meta_rollcall_effective_weight: '0', __meta_rollcall_weight: '100' } },
+    ]);
+  });
+});
+
+describe('a listed suspect', () => {
+  test('is served and marked in each protocol', async () => {
+    expect(await get(CONSUL, '/v1/health/service/suspects?passing')).toMatchObject([
+      { Checks: [{ Status: 'passing', Notes: 'suspect', Output: mentioning('suspect') }] },
+    ]);
+    expect((await get(EUREKA, '/eureka/apps/SUSPECTS')).application.instance).toMatchObject([
+      { status: 'UP', metadata: { 'rollcall.suspect': 'true' } },
+    ]);
+    expect(await get(REST, '/api/v1/prometheus?service=suspects')).toMatchObject([
+      { labels: { __meta_rollcall_suspect: 'true' } },
+    ]);
+    expect(await get(REST, '/api/v1/services/suspects/pick')).toMatchObject({ suspect: true });
+    expect(await resolve('suspects')).toEqual(['10.0.0.1']);
+  });
+
+  test('is picked beside a healthy instance, as under a protection threshold', async () => {
+    const picks = Array.from({ length: 40 }, () => get(REST, '/api/v1/services/mixed/pick'));
+    expect(new Set((await Promise.all(picks)).map(({ id }) => id))).toEqual(new Set(['1', '2']));
+  });
+
+  test('is never named by first. or primary.', async () => {
+    expect(await resolve('first.suspects')).toEqual([]);
+    expect(await resolve('primary.suspects')).toEqual([]);
+    expect(await resolve('first.mixed')).toEqual(['10.0.0.2']);
+  });
+});
+
+test("Consul's agent endpoints show the registered weight and status, not the routed ones", async () => {
+  for (const Passing of [0, 3]) {
+    const service = { Name: 'own', ID: `w${Passing}`, Port: 80 + Passing, Weights: { Passing } };
+    const body = JSON.stringify(service);
+    await request(CONSUL, '/v1/agent/service/register', { method: 'PUT', body });
+  }
+  expect(await get(CONSUL, '/v1/agent/services')).toMatchObject({
+    w0: { Weights: { Passing: 0 } },
+    w3: { Weights: { Passing: 3 } },
+  });
+  expect((await get(CONSUL, '/v1/agent/checks'))['service:w0'].Status).toBe('passing');
+});
+
+describe.each(['consul', 'eureka'])('the reserved tag %s', (name) => {
+  const tags = { [name]: '{}' };
+  const target = { address: '10.0.1.1', port: 80 };
+  const refused = errorWith('INVALID_ARGUMENT', `"${name}"`);
+
+  test('is refused in a registration and in an update', async () => {
+    await expect(client.register('reserved', { ...target, tags })).rejects.toEqual(refused);
+    const registration = await client.register('reserved', target);
+    await expect(registration.set({ tags })).rejects.toEqual(refused);
+    await registration.close();
+  });
+
+  test("is accepted in a mirror's copy", async () => {
+    const copied = { ...tags, 'mirrored-from': 'other' };
+    const registration = await client.register('reserved', { ...target, tags: copied });
+    expect((await client.instances('reserved')).instances).toMatchObject([{ tags: copied }]);
+    await registration.close();
+  });
+
+  const consul = (fields: object) => ({ Name: 'reserved', Port: 80, ...fields });
+  const eureka = { instance: { hostName: 'h', port: 80, metadata: tags } };
+  test.each([
+    ['REST', REST, 'PUT', '/api/v1/services/reserved/instances/a', { port: 80, tags }],
+    ['Consul Tags', CONSUL, 'PUT', '/v1/agent/service/register', consul({ Tags: [`${name}=1`] })],
+    ['Consul Meta', CONSUL, 'PUT', '/v1/agent/service/register', consul({ Meta: tags })],
+    ['Eureka metadata', EUREKA, 'POST', '/eureka/apps/RESERVED', eureka],
+  ])('is refused in %s', async (_, listener, method, path, body) => {
+    const response = await request(listener, path, { method, body: JSON.stringify(body) });
+    expect([response.status, await response.text()]).toEqual([400, mentioning(name, 'reserved')]);
+  });
+});
