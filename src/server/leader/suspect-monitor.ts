@@ -29,6 +29,11 @@ import type { SessionClocks } from './countdowns.js';
 const EVALUATE_EVERY_MS = 1_000;
 /** An expiry that has made no suspect after this long never will: the session has survived. */
 const PROPOSAL_MS_MAX = 30_000;
+/**
+ * A member renews an instance's session just before it reports that a probe timed out. So a renewal
+ * shows that a probe was answered only if no such report follows within this time.
+ */
+const PROBE_REPORT_MS = 1_000;
 
 export interface SuspectMonitorDeps {
   readonly state: State;
@@ -45,6 +50,8 @@ interface Hold {
    */
   readonly reason: 'cut' | 'probe' | 'recovery';
   readonly until: number;
+  /** For `probe`: since when other instances appear to have answered. */
+  answeredAt?: number | undefined;
 }
 
 interface Timer {
@@ -220,7 +227,12 @@ export class SuspectMonitor {
       const since = probed.reduce((last, [, timer]) => Math.max(last, timer.timedOutAt), 0);
       const isSilent = ({ owner }: ServiceMember) => (sessions.lastHeard(owner) ?? since) < since;
       const { any } = this.#anticipate(service, isSilent);
-      for (const [path, timer] of probed) if (!any.has(path)) timer.hold = undefined;
+      for (const [path, timer] of probed) {
+        const answeredAt = any.has(path) ? undefined : (timer.hold!.answeredAt ?? sessions.now);
+        timer.hold!.answeredAt = answeredAt;
+        if (answeredAt !== undefined && answeredAt + PROBE_REPORT_MS <= sessions.now)
+          timer.hold = undefined;
+      }
     }
   }
 

@@ -368,10 +368,10 @@ describe('probes that get no response', () => {
   const timeOut = (fleet: Fleet, server: Server, id: string) =>
     fleet.write(server, { kind: 'reportTimeout', service: 'web', id, timeoutMs: TIMEOUT_MS });
 
-  it('take an instance out as soon as another one has answered', () => {
+  it('take an instance out a second after another one has answered', () => {
     const fleet = new Fleet();
     timeOut(fleet, fleet.start('web', 'abc')[0]!, 'a');
-    fleet.pass(800);
+    fleet.pass(1_800);
     expect(fleet.list()).toBe('bc');
     expect(fleet.nodes(servicePath('web')).map(decodeInstance)[0]!.state).toBe('DOWN');
   });
@@ -383,6 +383,19 @@ describe('probes that get no response', () => {
     for (const [i, server] of servers.entries()) {
       timeOut(fleet, server, 'abc'[i]!);
       fleet.pass(400);
+    }
+    expect([fleet.list(), fleet.takeSizes()]).toEqual(['a?b?c?', [3]]);
+  });
+
+  it('never shrink the list when each report renews its session before it is applied', () => {
+    const fleet = new Fleet();
+    const servers = fleet.start('web', 'abc');
+    fleet.silence(servers, 200);
+    for (const [i, server] of servers.entries()) {
+      server.submit({ type: 'touch', number: 1_000 });
+      fleet.pass(300);
+      timeOut(fleet, server, 'abc'[i]!);
+      fleet.pass(200);
     }
     expect([fleet.list(), fleet.takeSizes()]).toEqual(['a?b?c?', [3]]);
   });
