@@ -121,8 +121,8 @@ export const CATALOG: OperationsOf<
     'services',
     ({ after, limit }) => ({ type: 'services', after, limit }),
     ({ services, more }) => ({
-      services: services.map(({ name: service, instances, expected, counts }) => {
-        return { service, instances, expected, ...withMissing(counts, expected) };
+      services: services.map(({ name: service, instances, expected, counts, health }) => {
+        return { service, instances, expected, ...withMissing(counts, expected), ...health };
       }),
       nextAfter: more ? (services.at(-1)?.name ?? '') : '',
     }),
@@ -131,7 +131,14 @@ export const CATALOG: OperationsOf<
     'service',
     ({ service }) => serviceProblem(service) ?? { type: 'service', service },
     ({ service }) => {
-      const { settings, version, settingsRevision: revision, counts: _, ...view } = service;
+      const {
+        settings,
+        version,
+        settingsRevision: revision,
+        counts: _,
+        health: __,
+        ...view
+      } = service;
       return { ...view, settings: settingsMessage(settings, { version, revision }) };
     },
   ),

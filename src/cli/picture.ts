@@ -4,7 +4,7 @@
  */
 import type * as api from '../client/index.js';
 import { type FailureOutcome, isRollcallError, RollcallError } from '../types/errors.js';
-import { isShort } from '../words/expected.js';
+import { compareHealth } from '../types/service-health.js';
 import { shownState } from '../words/names.js';
 import { mergePast, tellStayed } from '../words/past.js';
 import { isWithoutQuorum, type MemberView, type Picture, type Reach } from '../words/standing.js';
@@ -206,11 +206,11 @@ async function actsSince(client: api.Client, since: number): Promise<api.AuditVi
   return acts;
 }
 
-/** Those that are short, or have suspects; undefined where nobody can say: without a quorum, or without the right to read. */
-export async function readShort(client: api.Client, hasQuorum: boolean) {
+/** The unhealthy services, the worst first. Undefined without a quorum or permission to read. */
+export async function readUnhealthy(client: api.Client, hasQuorum: boolean) {
   if (!hasQuorum) return undefined;
   return client.services().then(
-    (all) => all.filter(isShort),
+    (all) => all.filter(({ health }) => health !== 'healthy').sort(compareHealth),
     () => undefined,
   );
 }

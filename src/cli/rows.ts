@@ -99,6 +99,7 @@ export function summaryRow(summary: api.ServiceSummary): object {
   return {
     ...{ service, instances, expected: expected || null },
     ...pick(summary, 'up', 'starting', 'draining', 'down', 'suspect', 'missing'),
+    ...pick(summary, 'health', 'reason', 'lost', 'failedShare'),
     sinceTime: since === 0 ? null : isoTime(since),
   };
 }

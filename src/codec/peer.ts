@@ -3,11 +3,13 @@
  * own end, so that payloads may be joined without being decoded. Total on hostile input: what is not exactly a
  * sequence of messages decodes to `undefined`. Entry bytes of decoded appends and forwards are views on the input.
  */
+
 import { type History, historyFrom } from '../types/history.js';
 import { asIndex, asMemberId, asTerm, NO_INDEX, NO_TERM } from '../types/ids.js';
 import { PEER_TEXT_BYTES_MAX } from '../types/limits.js';
 import type { EntryBatch, Run } from '../types/log.js';
 import type { Append, AppendResponse, Commit, RaftMessage } from '../types/message.js';
+import type { CallCount } from '../types/peer.js';
 import {
   PEER_PROOFS,
   type PeerHello,
@@ -239,6 +241,7 @@ const PEER_MESSAGE = layouts<'type', PeerMessage>('type', {
     httpAddress: TEXT,
     peerProof: oneOf(...PEER_PROOFS),
     slowReaders: listOf(layout<SlowReader>({ service: TEXT, needsMs: COUNT }), 2),
+    callCounts: listOf(layout<CallCount>({ service: TEXT, requests: COUNT, failures: COUNT }), 3),
   },
   digest: {
     format: COUNT,

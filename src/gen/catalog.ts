@@ -269,6 +269,17 @@ export interface ServiceSummary {
   readonly missing: number;
   /** The counts have been so since then: milliseconds since 1970. */
   readonly since: number;
+  /** "healthy", "degraded" or "down". The UI, the CLI and the metrics display this value. */
+  readonly health: string;
+  /** Why it has this health, such as "ok" or "calls_failing". docs/metrics.md lists the reasons. */
+  readonly reason: string;
+  /**
+   * Instances that timed out or disconnected in the last 15 minutes and were not replaced, at most
+   * 50. Always 0 if `expected` is set.
+   */
+  readonly lost: number;
+  /** The share of calls that failed in the last one to two minutes, from 0 to 1. */
+  readonly failedShare: number;
 }
 
 export interface ServicesResponse {

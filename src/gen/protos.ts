@@ -450,6 +450,10 @@ message ServiceSummary {
   uint32 suspect = 8;
   uint32 missing = 9;
   uint64 since = 10;
+  string health = 11;
+  string reason = 12;
+  uint32 lost = 13;
+  double failed_share = 14;
 }
 message ServicesResponse {
   repeated ServiceSummary services = 1;

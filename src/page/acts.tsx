@@ -1,10 +1,12 @@
 /** What can be done to instances and sessions, each with its question and the way back. */
+
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import type { InstanceRow, ServiceRow } from '../types/views.js';
 import { memberClock, momentToMinute } from './clock.js';
 import { command } from './commands.js';
 import { frame } from './feed.js';
+import { isHealthyRow } from './health.js';
 import { act, apiPath, ask } from './member.js';
 import type { Note } from './notes.js';
 import { tell } from './notes.js';
@@ -38,7 +40,7 @@ function untilText(choice: string): string {
 export function askDrain(service: ServiceRow, instances: readonly InstanceRow[]): void {
   const ids = instances.map(({ id }) => id);
   const [first = ''] = ids;
-  const left = service.up - instances.filter(({ state }) => state === 'UP').length;
+  const left = service.up - instances.filter(isHealthyRow).length;
   const names = ids.map((id) => `${service.name}/${id}`);
   const what = ids.length === 1 ? names[0]! : `${ids.length} instances of ${service.name}`;
   const isLast = left <= 0;

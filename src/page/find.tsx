@@ -3,7 +3,7 @@ import type { FindView } from '../types/views.js';
 import { Command, command } from './commands.js';
 import { see } from './feed.js';
 import { Happenings } from './happenings.js';
-import { countsText, levelOf } from './health.js';
+import { healthText, levelOf } from './health.js';
 import { Loading } from './now.js';
 import { hrefOf, place } from './place.js';
 import { Sign, type SignName } from './signs.js';
@@ -47,7 +47,7 @@ export function FindPage() {
         title="Services"
         links={services.map((row) => ({
           ...{ text: row.name, href: hrefOf('services', [row.name]) },
-          ...{ sign: levelOf(row), more: countsText(row) },
+          ...{ sign: levelOf(row), more: healthText(row) },
         }))}
       />
       <Gone view={view} />

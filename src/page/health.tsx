@@ -1,19 +1,28 @@
 /** How well something is, in one sign and a few words. A sum is never better than its parts. */
-import { type Calls, type Counts, isHeavy, type ServiceRow } from '../types/views.js';
+import { isHealthy } from '../types/instance.js';
+import type { Calls, Counts, InstanceRow, ServiceRow } from '../types/views.js';
 import { counted, latency, rate, share, whole } from './numbers.js';
 import { Sign, type SignName } from './signs.js';
 
-export type Level = 'broken' | 'risk' | 'well';
+const LEVELS = { healthy: 'well', degraded: 'risk', down: 'broken' } as const;
 
-export function levelOf(row: ServiceRow): Level {
-  const { missing, down, suspect, up, lost = 0 } = row;
-  if (missing > 0 || up + suspect === 0 || isHeavy(row)) return 'broken';
-  return down > 0 || suspect > 0 || lost > 0 ? 'risk' : 'well';
+/** The sign and the CSS class for the health that the member evaluated. An idle service gets no tick. */
+export function levelOf({ health, reason }: ServiceRow): SignName {
+  return reason === 'idle' ? 'note' : LEVELS[health];
+}
+
+export function isHealthyRow({ state, isSuspect }: InstanceRow): boolean {
+  return isHealthy(isSuspect ? { state, suspect: true } : { state });
+}
+
+/** "9 of 12 UP: fewer instances are UP than expected" */
+export function healthText(row: ServiceRow): string {
+  return row.reasonText === '' ? countsText(row) : `${countsText(row)}: ${row.reasonText}`;
 }
 
 /** "9 of 12 UP, 1 DRAINING" */
-export function countsText(row: ServiceRow): string {
-  const { up, expected, starting, draining, down, suspect, lost = 0 } = row;
+function countsText(row: ServiceRow): string {
+  const { up, expected, starting, draining, down, suspect, lost } = row;
   const first = expected > 0 ? `${whole(up)} of ${whole(expected)} UP` : `${whole(up)} UP`;
   const rest = [
     [starting, 'STARTING'],

@@ -1,4 +1,5 @@
 /** The instances of a service as rows that open, with what can be done to each. */
+
 import { signal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
 import type { GoneRow, InstanceRow, ServiceRow, ServiceView } from '../types/views.js';
@@ -6,6 +7,7 @@ import { askDrain, askTakeOff, undrain } from './acts.js';
 import { Command, command } from './commands.js';
 import { CopyButton } from './copy.js';
 import type { Listing } from './feed.js';
+import { isHealthyRow } from './health.js';
 import { latency, share, whole } from './numbers.js';
 import { personOf } from './people.js';
 import { hrefOf, place, refine } from './place.js';
@@ -108,7 +110,7 @@ function grouped(rows: Rows, by: Grouping): Map<string, Rows> {
 }
 
 function groupText(rows: Rows): string {
-  const up = rows.filter(({ row, isGone }) => row.state === 'UP' && !isGone).length;
+  const up = rows.filter(({ row, isGone }) => isHealthyRow(row) && !isGone).length;
   return `${up} of ${rows.length} UP`;
 }
 

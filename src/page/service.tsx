@@ -5,7 +5,7 @@ import { Command, command } from './commands.js';
 import { CopyButton } from './copy.js';
 import { type Listing, see } from './feed.js';
 import { Filter, Pick } from './filter.js';
-import { CallNumbers, countsText, levelOf } from './health.js';
+import { CallNumbers, healthText, levelOf } from './health.js';
 import { Instances, marked, Nobody } from './instances.js';
 import { Loading } from './now.js';
 import { counted, whole } from './numbers.js';
@@ -38,7 +38,7 @@ export function ServicePage({ name }: { readonly name: string }) {
           <bdi>{name}</bdi>
         </h1>
         <p>
-          {countsText(service)} {service.since > 0 && <Since at={service.since} />}
+          {healthText(service)} {service.since > 0 && <Since at={service.since} />}
         </p>
         {view.rollout && (
           <p>

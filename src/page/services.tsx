@@ -3,7 +3,7 @@ import { useRef } from 'preact/hooks';
 import type { ServiceRow, ServicesView } from '../types/views.js';
 import { type Listing, see } from './feed.js';
 import { Filter, Pick } from './filter.js';
-import { countsText, levelOf, NOTABLE_SHARE } from './health.js';
+import { healthText, levelOf, NOTABLE_SHARE } from './health.js';
 import { Loading } from './now.js';
 import { latency, rate, share, whole } from './numbers.js';
 import { hrefOf, place, refine } from './place.js';
@@ -150,7 +150,7 @@ function Row({ row, isGone, hasCalls }: SteadyRow<ServiceRow> & { readonly hasCa
           <bdi>{name}</bdi>
         </a>
       </th>
-      <td>{isGone ? 'no longer listed' : countsText(row)}</td>
+      <td>{isGone ? 'no longer listed' : healthText(row)}</td>
       <td class="wide faint">{since > 0 && <Age of={since} key={since} />}</td>
       {hasCalls && (
         <>

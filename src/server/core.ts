@@ -99,6 +99,7 @@ export class Core {
       appliedIndex: this.tree.revision,
       knownVersion: tuning.knownVersion,
       slowReaders: this.parts.readers.told(),
+      callCounts: this.parts.clients.callCounts.shared,
     };
   }
 
@@ -156,6 +157,7 @@ export class Core {
     clients.certainty.tick();
     if (nowMs - this.#statusAtMs < this.#options.tuning.statusMs) return;
     this.#statusAtMs = nowMs;
+    clients.callCounts.refresh();
     this.#tellStatus();
   }
 
@@ -457,7 +459,7 @@ function joinParts(options: CoreOptions, whole: Whole) {
   const isUnsound = (): boolean => integrity.split !== undefined || leadership.isDiskSick;
   const events = { wake, sessionEnded, lacked, isUnsound };
   const given = { state, clock, rounds, changes: entrance, countdowns: leading, events };
-  const clients = joinClients({ ...given, members: whole.members }, { ...tuning, boot });
+  const clients = joinClients({ ...given, peers, members: whole.members }, { ...tuning, boot });
   const { reads, watches, counts, sessions, intake, host, gate } = clients;
 
   const recent = new RecentEvents(state, clock.wallMs());

@@ -252,6 +252,7 @@ export function unheard({ id, name, peerAddress }: ConfiguredMember): MemberStat
     httpAddress: '',
     peerProof: 'unknown',
     slowReaders: [],
+    callCounts: [],
   };
 }
 

@@ -17,6 +17,7 @@ import type {
 } from '../types/node.js';
 import type { Refused } from '../types/outcome.js';
 import type { Departure, PastValue, ShownAct } from '../types/record.js';
+import type { ServiceHealth } from '../types/service-health.js';
 import type { SessionInfo } from '../types/session.js';
 import type { ServiceSettings } from '../types/settings.js';
 
@@ -133,6 +134,7 @@ export type Answer =
         /** To be UP; 0: nobody has said. */
         readonly expected: number;
         readonly counts: StateCounts;
+        readonly health: ServiceHealth;
       }[];
       readonly more: boolean;
     }
@@ -194,6 +196,7 @@ export interface ServiceView {
   readonly settingsRevision: Revision;
   readonly instances: number;
   readonly counts: StateCounts;
+  readonly health: ServiceHealth;
   /** Subscribers and watches of the service at this member. */
   readonly subscribers: number;
 }

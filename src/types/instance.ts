@@ -125,3 +125,10 @@ export interface InstanceFilter {
   readonly zone?: string | undefined;
   readonly states?: readonly InstanceState[] | undefined;
 }
+
+export type ShownState = InstanceState | 'SUSPECT';
+
+/** The state that is displayed and counted. It is UP exactly if the instance `isHealthy`. */
+export function shownState(instance: Pick<Instance, 'state' | 'suspect'>): ShownState {
+  return instance.state === 'UP' && !isHealthy(instance) ? 'SUSPECT' : instance.state;
+}

@@ -429,6 +429,8 @@ export const CALLS_MINUTE_BYTES_MAX = CALLS_BYTES_MAX / 4;
 export const SPLIT_REPORTERS_MAX = 256;
 /** Shown of services or instances: a page. */
 export const CALLS_ROWS_MAX = PAGE_NODES_MAX;
+/** Services whose call counts a member sends in each status message: about 5 KiB. */
+export const CALL_COUNTS_SHARED_MAX = 256;
 
 // ---- Messages ----
 /** A client's request on the wire. */

@@ -133,6 +133,16 @@ export interface MemberStatus extends MemberDescription {
   readonly knownVersion: number;
   /** The slowest first. */
   readonly slowReaders: readonly SlowReader[];
+  /** The input for the health of services; at most CALL_COUNTS_SHARED_MAX. */
+  readonly callCounts: readonly CallCount[];
+}
+
+/** The calls to a service that callers reported to one member in this minute and the previous one. */
+export interface CallCount {
+  /** The full name. */
+  readonly service: string;
+  readonly requests: number;
+  readonly failures: number;
 }
 
 /** Who asks for a service again and again, at a door of that member. */

@@ -4,6 +4,7 @@
  */
 
 import type { Instance } from './instance.js';
+import type { ServiceHealth } from './service-health.js';
 
 /** Beside every view: through whom it is seen, and what whoever looks may do. */
 export interface Frame {
@@ -111,7 +112,7 @@ export interface NowView extends Framed {
   readonly unseen: string;
 }
 
-export interface ServiceRow extends Counts {
+export interface ServiceRow extends Counts, ServiceHealth {
   readonly name: string;
   readonly instances: number;
   /** 0: nobody has said how many are to be UP. */
@@ -119,13 +120,8 @@ export interface ServiceRow extends Counts {
   /** Since when it has these counts; 0: nobody was ever there. */
   readonly since: number;
   readonly calls?: Calls;
-  /** Instances that went lately without a word and have not come back, where nobody has said how many are to be UP. */
-  readonly lost?: number;
-}
-
-/** More are gone than are left: those carry the load of all. */
-export function isHeavy({ instances, lost = 0 }: Pick<ServiceRow, 'instances' | 'lost'>): boolean {
-  return instances < lost;
+  /** The reason for its health as text; empty if there is nothing to report. */
+  readonly reasonText: string;
 }
 
 /** Query: find, problems=true, order (problems, name, calls, failed), from. */

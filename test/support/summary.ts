@@ -1,8 +1,16 @@
-/** A line of the list of services for tests: complete but for what a test cares about. */
+/** Service summaries for tests: complete except for what a test cares about. */
 import type { ServiceSummary } from '../../src/client/index.js';
+import { evaluateHealth, type HealthInput } from '../../src/roll/service-health.js';
+import type { ServiceHealth } from '../../src/types/service-health.js';
+
+const NONE = { up: 0, starting: 0, draining: 0, down: 0, suspect: 0, expected: 0, lost: 0 };
+
+export function healthOf(input: Partial<HealthInput> = {}): ServiceHealth {
+  const calls = { requests: 0, failures: 0, windowMs: 60_000 };
+  return evaluateHealth({ ...NONE, lastDeparture: undefined, calls, ...input });
+}
 
 export function summary(fields: Partial<ServiceSummary> = {}): ServiceSummary {
-  const none = { up: 0, starting: 0, draining: 0, down: 0, suspect: 0, since: 0 };
-  const whole = { service: 'web', instances: fields.up ?? 0, expected: 0, ...none, ...fields };
-  return { missing: Math.max(0, whole.expected - whole.up), ...whole };
+  const whole = { service: 'web', instances: fields.up ?? 0, since: 0, ...NONE, ...fields };
+  return { missing: Math.max(0, whole.expected - whole.up), ...healthOf(whole), ...whole };
 }

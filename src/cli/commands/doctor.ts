@@ -21,7 +21,7 @@ import {
 import { EXIT, Exit } from '../errors.js';
 import { jsonText, note, paint, printLine, printObject } from '../output.js';
 import { isDataFormat } from '../parse.js';
-import { askMember, readPast, readPicture, readShort } from '../picture.js';
+import { askMember, readPast, readPicture, readUnhealthy } from '../picture.js';
 import { eventRow, isoTime, summaryRow, timedRow } from '../rows.js';
 import { takeFirst } from '../walk.js';
 
@@ -70,11 +70,11 @@ const EXAMINATION_TIMEOUT_MS = 5_000;
 
 async function readFacts(client: Client): Promise<ClusterFacts> {
   const { standing: status, members } = await readPicture(client);
-  const [examined, short] = await Promise.all([
+  const [examined, unhealthy] = await Promise.all([
     Promise.all(members.map((row) => examine(client, row))),
-    readShort(client, status.hasQuorum),
+    readUnhealthy(client, status.hasQuorum),
   ]);
-  return { status, members: examined, short, now: Date.now() };
+  return { status, members: examined, unhealthy, now: Date.now() };
 }
 
 async function examine(client: Client, row: MemberView): Promise<MemberFacts> {
@@ -106,7 +106,7 @@ async function writeBundle(file: string, content: object): Promise<string> {
 }
 
 async function bundleOf(client: Client, facts: ClusterFacts, findings: readonly Finding[]) {
-  const { members, status, short, now } = facts;
+  const { members, status, unhealthy, now } = facts;
   const [events, acts, all] = await Promise.all([
     readPast(client, now - SINCE_MS).then(({ events: past }) => past.map(eventRow), reasonOf),
     takeFirst(client.admin.audit({ consistency: 'session' }), ACTS_MAX).then(
@@ -120,7 +120,7 @@ async function bundleOf(client: Client, facts: ClusterFacts, findings: readonly 
     command: { version: VERSION, node: process.versions.node, platform: process.platform },
     findings,
     status,
-    short: short?.map(summaryRow) ?? null,
+    unhealthy: unhealthy?.map(summaryRow) ?? null,
     members: all,
     events,
     acts,

@@ -1,4 +1,5 @@
 /** `rollcall services`: every service, and how its instances are; what one says to its callers, and who these are. */
+
 import { InvalidArgumentError } from 'commander';
 import type * as api from '../../client/index.js';
 import { EXPECTED, expectedOf } from '../../codec/balancing-fields.js';
@@ -7,6 +8,7 @@ import { INSTANCE_STATES } from '../../types/instance.js';
 import { DEFAULT_NAMESPACE } from '../../types/namespace.js';
 import { describeRollout, describeStates, describeUp } from '../../words/expected.js';
 import { shownState } from '../../words/names.js';
+import { describeHealth } from '../../words/service-health.js';
 import {
   count,
   describeAge,
@@ -47,12 +49,14 @@ function columns(now: number): readonly Column<api.ServiceSummary>[] {
   return [
     { title: 'SERVICE', value: (row) => row.service },
     { title: 'INSTANCES', value: (row) => String(row.instances), align: 'right' },
-    {
-      title: 'STATES',
-      value: describeStates,
-      paint: (text, row) => (row.missing > 0 ? paint('red', text) : text),
-    },
+    { title: 'STATES', value: describeStates },
     { title: 'SINCE', value: (row) => (row.since === 0 ? '' : describeAgo(row.since, now)) },
+    {
+      title: 'HEALTH',
+      value: describeHealth,
+      paint: (text, { health }) =>
+        health === 'healthy' ? text : paint(health === 'down' ? 'red' : 'yellow', text),
+    },
   ];
 }
 
@@ -137,7 +141,7 @@ function addSet(group: Command): void {
     )
     .option(
       '--expect <instances>',
-      'how many instances should be UP: with fewer the service is shown as short; 0 removes the number',
+      'how many instances should be UP: with fewer the service is degraded; 0 removes the number',
       parseCount,
     )
     .option(

@@ -26,9 +26,9 @@ import type { Command } from '../context.js';
 import { EXIT, Exit, Failure } from '../errors.js';
 import { note, paint, printFields, printLine, printObject, printTable } from '../output.js';
 import { isDataFormat, type Output, parseSpanOption } from '../parse.js';
-import { readPicture, readShort } from '../picture.js';
+import { readPicture, readUnhealthy } from '../picture.js';
 import { memberRow, summaryRow } from '../rows.js';
-import { columnsOf, describeShort, FROM_HERE, USE_COLUMNS } from '../top/columns.js';
+import { columnsOf, describeUnhealthy, FROM_HERE, USE_COLUMNS } from '../top/columns.js';
 import { watchStatus } from '../top/live.js';
 
 interface StatusFlags {
@@ -89,9 +89,9 @@ async function runStatus(client: Client, flags: StatusFlags): Promise<void> {
   const { output, wait, timeout } = flags;
   const picture = wait ? await untilWhole(client, timeout) : await readPicture(client);
   const { standing, members } = picture;
-  const short = await readShort(client, standing.hasQuorum);
-  if (isDataFormat(output)) await printObject(statusJson(picture, short), output);
-  else printStatus(picture, short ?? [], output === 'wide');
+  const unhealthy = await readUnhealthy(client, standing.hasQuorum);
+  if (isDataFormat(output)) await printObject(statusJson(picture, unhealthy), output);
+  else printStatus(picture, unhealthy ?? [], output === 'wide');
   for (const row of members) {
     const { name, disk } = row.view ?? row.member;
     const lag = 'so it cannot lead and falls behind: check the disk of that machine';
@@ -113,10 +113,10 @@ async function runStatus(client: Client, flags: StatusFlags): Promise<void> {
   if (troubles.length > 0) throw new Failure(troubles.join('\n'));
 }
 
-/** `short`: undefined when nobody could say. */
+/** `unhealthy`: undefined when nobody could say. */
 export function statusJson(
   { standing, members: all }: Picture,
-  short: readonly ServiceSummary[] | undefined,
+  unhealthy: readonly ServiceSummary[] | undefined,
 ): object {
   const { endpoint, leader, ...rest } = standing;
   const members = all.map((row) => ({
@@ -125,18 +125,19 @@ export function statusJson(
     behind: behindOf(row, all) ?? null,
     fromHere: row.fromHere,
   }));
-  const rows = short?.map(summaryRow) ?? null;
-  return { ...rest, leader: leader ?? null, endpoint, members, short: rows };
+  const rows = unhealthy?.map(summaryRow) ?? null;
+  return { ...rest, leader: leader ?? null, endpoint, members, unhealthy: rows };
 }
 
 function printStatus(
   { standing, members }: Picture,
-  short: readonly ServiceSummary[],
+  unhealthy: readonly ServiceSummary[],
   isWide: boolean,
 ): void {
   printLine(`quorum      ${describeQuorum({ standing, members })}`);
   printLine(`failures    ${describeFailures(standing, members)}`);
-  if (short.length > 0) printLine(`short       ${paint('red', describeShort(short))}`);
+  for (const [i, line] of describeUnhealthy(unhealthy).entries())
+    printLine(`${i === 0 ? 'unhealthy' : '         '}   ${paint('red', line)}`);
   printLine(`version     ${describeVersion(standing, members)}`);
   if (isWide) printFields(detailsOf(standing));
   printLine('');

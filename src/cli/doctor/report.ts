@@ -3,7 +3,8 @@
 import type { Examination, MemberStatusView, ServiceSummary } from '../../client/index.js';
 import { CONNECTIONS_MAX, DESCRIPTORS_RESERVED, DISK_FREE_BYTES_LOW } from '../../types/limits.js';
 import { quorumSize } from '../../types/membership.js';
-import { describeShortage } from '../../words/expected.js';
+import { describeStates } from '../../words/expected.js';
+import { describeHealth } from '../../words/service-health.js';
 import { count, describeDuration, describeSize } from '../../words/sizes.js';
 import {
   certificateTrouble,
@@ -31,7 +32,7 @@ function rank({ level, check }: Finding): number {
 /** One alone is not to be compared with anybody. */
 const COMPARED: readonly Check[] = ['clocks', 'versions'];
 
-type Looked = Pick<ClusterFacts, 'members' | 'short'>;
+type Looked = Pick<ClusterFacts, 'members' | 'unhealthy'>;
 
 /** Whether there was anything to look at, of that member. */
 const WAS_EXAMINED: Readonly<Record<Check, (row: MemberFacts) => boolean>> = {
@@ -52,11 +53,11 @@ const WAS_EXAMINED: Readonly<Record<Check, (row: MemberFacts) => boolean>> = {
 
 /** What is well of every member, or of one of them. What was not looked at is neither well nor ill. */
 export function wellChecks(
-  { members, short }: Looked,
+  { members, unhealthy }: Looked,
   findings: readonly Finding[],
 ): readonly Check[] {
   const ill = new Set(findings.map(({ check }) => check));
-  if (short === undefined) ill.add('services');
+  if (unhealthy === undefined) ill.add('services');
   return CHECKS.filter((check) => !ill.has(check) && members.every(WAS_EXAMINED[check]));
 }
 
@@ -125,17 +126,24 @@ function lookAtQuorum({ members, status }: ClusterFacts): Finding[] {
   return [{ check: 'quorum', level, who: '', what, remedy }];
 }
 
-function lookAtServices({ short }: ClusterFacts): Finding[] {
-  return (short ?? []).map((standing) => ({
+function lookAtServices({ unhealthy }: ClusterFacts): Finding[] {
+  return (unhealthy ?? []).map((summary) => ({
     check: 'services',
-    level: standing.up === 0 ? 'broken' : 'warning',
-    who: standing.service,
-    what: describeShortage(standing),
-    remedy:
-      standing.suspect === 0
-        ? `\`rollcall why ${standing.service}\` says who left, and how`
-        : `\`rollcall events\` says what those share that fell silent; if they are gone for good, \`rollcall deregister ${standing.service} --suspects\``,
+    // An empty service may have been scaled to zero on purpose.
+    level: summary.health === 'down' && summary.reason !== 'empty' ? 'broken' : 'warning',
+    who: summary.service,
+    what: `${describeHealth(summary)} (${describeStates(summary)})`,
+    remedy: serviceRemedy(summary),
   }));
+}
+
+function serviceRemedy({ service, reason, suspect }: ServiceSummary): string {
+  if (reason === 'calls_failing') return `\`rollcall calls ${service}\` shows which instances fail`;
+  if (reason === 'not_ready' || reason === 'instances_down')
+    return `\`rollcall instances ${service}\` shows the instances that are not UP`;
+  return suspect === 0
+    ? `\`rollcall why ${service}\` says who left, and how`
+    : `\`rollcall events\` shows what the suspects have in common; if they are gone for good, \`rollcall deregister ${service} --suspects\``;
 }
 
 /** Of a member that does not answer anybody, its silence says enough. */
@@ -261,7 +269,7 @@ export interface ClusterFacts {
   readonly status: MemberStatusView;
   readonly members: readonly MemberFacts[];
   /** Services with fewer instances than they are to have; undefined: nobody could say. */
-  readonly short: readonly ServiceSummary[] | undefined;
+  readonly unhealthy: readonly ServiceSummary[] | undefined;
   /** Milliseconds since 1970. */
   readonly now: number;
 }

@@ -1,6 +1,6 @@
 /** Columns and words about the members that several commands show alike: `status`, what it watches, and `members`. */
 import type { ServiceSummary } from '../../client/index.js';
-import { describeShortage } from '../../words/expected.js';
+import { describeServiceHealth } from '../../words/service-health.js';
 import { count, describeDuration, describeSize } from '../../words/sizes.js';
 import {
   describeBehind,
@@ -60,13 +60,14 @@ function paintStanding(text: string, row: MemberView): string {
   return paintRole(text, hasLeader ? row.member.role : describeRole(row));
 }
 
-/** The first few by name; `rollcall services` lists all. */
-const SHORT_SHOWN_MAX = 5;
+/** The worst few; `rollcall services` lists all. */
+const UNHEALTHY_SHOWN_MAX = 5;
 
-export function describeShort(short: readonly ServiceSummary[]): string {
-  const shown = short
-    .slice(0, SHORT_SHOWN_MAX)
-    .map((one) => `${one.service}: ${describeShortage(one)}`);
-  const more = short.length - shown.length;
-  return [...shown, ...(more > 0 ? [`and ${count(more, 'more service')}`] : [])].join('; ');
+/** Returns one line for each service. */
+export function describeUnhealthy(unhealthy: readonly ServiceSummary[]): string[] {
+  const shown = unhealthy
+    .slice(0, UNHEALTHY_SHOWN_MAX)
+    .map((one) => describeServiceHealth(one.service, one));
+  const more = unhealthy.length - shown.length;
+  return [...shown, ...(more > 0 ? [`and ${count(more, 'more service')}`] : [])];
 }

@@ -5,9 +5,9 @@ import { describeEvent, kindOf, type PastEvent } from '../../words/past.js';
 import { describeTime } from '../../words/sizes.js';
 import { describeFailures, isAbsent, type MemberView, type Picture } from '../../words/standing.js';
 import { type Column, pad, printable, printLine, renderTable } from '../output.js';
-import { askMember, readPast, readPicture, readShort } from '../picture.js';
+import { askMember, readPast, readPicture, readUnhealthy } from '../picture.js';
 import { endingSignals, onSignals } from '../wrapped/signals.js';
-import { columnsOf, describeShort, USE_COLUMNS } from './columns.js';
+import { columnsOf, describeUnhealthy, USE_COLUMNS } from './columns.js';
 
 /** Rates without a terminal are of this long at most. */
 const INTERVAL_MS = 2_000;
@@ -54,7 +54,7 @@ export function pictureOf(
   before: TopFacts | undefined,
   height?: number,
 ): string[] {
-  const { members, short, callers, now } = facts;
+  const { members, unhealthy, callers, now } = facts;
   const table = renderTable(
     [...columnsOf(members), ...USE_COLUMNS, ...workColumns(before)],
     members,
@@ -66,7 +66,7 @@ export function pictureOf(
     '',
     ...table,
     '',
-    `short    ${describeAll(short)}`,
+    `services ${describeAll(unhealthy)}`,
     `callers  ${describeCallers(callers)}`,
     '',
     ...shown.map((event) => eventLine(event, now)),
@@ -80,9 +80,9 @@ function describeCallers(callers: TopFacts['callers']): string {
   return `${callers.current} current, ${callers.behind} behind, ${callers.stale} stale`;
 }
 
-function describeAll(short: TopFacts['short']): string {
-  if (short === undefined) return UNKNOWN;
-  return short.length === 0 ? 'no service' : describeShort(short);
+function describeAll(unhealthy: TopFacts['unhealthy']): string {
+  if (unhealthy === undefined) return UNKNOWN;
+  return unhealthy.length === 0 ? 'all healthy' : describeUnhealthy(unhealthy).join('; ');
 }
 
 function headline({ standing, members }: TopFacts): string {
@@ -171,15 +171,15 @@ export class Screen {
 }
 
 /** Members look at every instance for it: with a large roll not for each picture. */
-const SHORT_AGE_MS = 10_000;
+const UNHEALTHY_AGE_MS = 10_000;
 
 type Counts = Readonly<Record<api.CallerState, number>>;
 
 export interface TopFacts extends Picture {
   /** undefined: nobody could say. */
-  readonly short: readonly api.ServiceSummary[] | undefined;
+  readonly unhealthy: readonly api.ServiceSummary[] | undefined;
   /** When that was asked; here and below milliseconds since 1970. */
-  readonly shortAt: number;
+  readonly unhealthyAt: number;
   /** undefined: not every member that answers has told its own. */
   readonly callers: Counts | undefined;
   readonly events: readonly PastEvent[];
@@ -192,9 +192,9 @@ async function look(client: api.Client, before?: TopFacts): Promise<TopFacts> {
   const alive = members.filter((row) => !isAbsent(row));
   const { hasQuorum } = standing;
   const now = Date.now();
-  const isFresh = before?.short !== undefined && now - before.shortAt < SHORT_AGE_MS;
-  const [short, events, callers] = await Promise.all([
-    isFresh && hasQuorum ? before.short : readShort(client, hasQuorum),
+  const isFresh = before?.unhealthy !== undefined && now - before.unhealthyAt < UNHEALTHY_AGE_MS;
+  const [unhealthy, events, callers] = await Promise.all([
+    isFresh && hasQuorum ? before.unhealthy : readUnhealthy(client, hasQuorum),
     readPast(client, now - EVENTS_SINCE_MS).then(
       (past) => past.events,
       () => [],
@@ -203,7 +203,7 @@ async function look(client: api.Client, before?: TopFacts): Promise<TopFacts> {
   ]);
   return {
     ...{ standing, members },
-    ...{ short, shortAt: isFresh ? before.shortAt : now },
+    ...{ unhealthy, unhealthyAt: isFresh ? before.unhealthyAt : now },
     callers: sumOf(callers),
     events,
     now,

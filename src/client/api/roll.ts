@@ -1,4 +1,5 @@
 /** Registrations, the roll and discovery views, as callers see them. Types only. */
+
 import type { ServiceSummary as Summary } from '../../gen/index.js';
 import type { RollcallError } from '../../types/errors.js';
 import type {
@@ -8,6 +9,7 @@ import type {
   InstanceState,
   RollLeaveReason,
 } from '../../types/instance.js';
+import type { ServiceHealth } from '../../types/service-health.js';
 import type { ServiceSettingsView } from './admin.js';
 import type { BalancerName, BalancingOptions, HealthEvent } from './balancing.js';
 import type {
@@ -104,7 +106,7 @@ export interface Registration extends AsyncDisposable {
 }
 
 /** A service and how many instances it has. */
-export type ServiceSummary = Summary;
+export type ServiceSummary = Omit<Summary, keyof ServiceHealth> & ServiceHealth;
 
 /** Options of `instances`. */
 export interface InstancesOptions extends CallOptions {

@@ -102,7 +102,7 @@ export async function readServices(
     const services = { ...terms, limit: 0, after };
     return plan({ body: { services }, isWrite: false, bytes: after.length, read });
   });
-  return pages.flatMap((page) => plainOf(page).services);
+  return pages.flatMap((page) => plainOf(page).services as api.ServiceSummary[]);
 }
 
 export async function readInstances(

@@ -3,7 +3,9 @@
  * only, and knows nothing of what other members were told. Invariant: what a report says is added once to its service, or not at all;
  * nothing is kept of services that are not on the roll, or of which the reporter may read nothing.
  */
+
 import { instancePath, servicePath } from '../../codec/instance.js';
+import type { CallWindow } from '../../roll/service-health.js';
 import { splitOf, stageOf } from '../../roll/split.js';
 import type { State } from '../../tree/tree.js';
 import { CallTimes, type CallTimesRow, callTimesProblem } from '../../types/call-times.js';
@@ -144,6 +146,29 @@ export class Calls {
         return { name: '', time, callers, times: times.row };
       }),
     };
+  }
+
+  /** The calls to a service, by its full name, in this minute and the previous one. */
+  recent(service: string): CallWindow {
+    const nowMs = this.#ports.clock.nowMs();
+    let [requests, failures] = [0, 0];
+    for (const { services } of this.#recentMinutes()) {
+      const times = services.get(service)?.times;
+      requests += times?.count ?? 0;
+      failures += times?.failures ?? 0;
+    }
+    const windowMs = nowMs + this.#offsetMs - (this.#numberAt(nowMs) - 1) * MINUTE_MS;
+    return { requests, failures, windowMs };
+  }
+
+  /** The full names of the services that have `recent` calls. */
+  recentServices(): readonly string[] {
+    return [...new Set(this.#recentMinutes().flatMap(({ services }) => [...services.keys()]))];
+  }
+
+  #recentMinutes(): readonly Minute[] {
+    const now = this.#numberAt(this.#ports.clock.nowMs());
+    return this.#minutes.slice(-2).filter(({ number }) => number >= now - 1);
   }
 
   /** Since this member counts them, by the full names of their services. */

@@ -7,10 +7,12 @@ import { SERVICES_ROOT } from '../../codec/instance.js';
 import type { State } from '../../tree/tree.js';
 import { fullPath } from '../../types/namespace.js';
 import type { Clock } from '../../types/ports.js';
+import type { Peers } from '../peers.js';
 import type { AttachOptions, MembersFound, MemberView, Sink } from '../service.js';
 import type { Tuning } from '../tuning.js';
 import { mayWatch } from '../watches/visibility.js';
 import { WatchHub } from '../watches/watch-hub.js';
+import { ClusterCallCounts } from './call-counts.js';
 import { Calls } from './calls.js';
 import { ClientConnection, type ConnectionHost, type Slot, unknownOutcome } from './connection.js';
 import { Gate, type Lack } from './gate.js';
@@ -18,12 +20,14 @@ import { Intake, type IntakePorts } from './intake.js';
 import { DueConnections, Reads, type Rounds } from './reads.js';
 import { RollCounts } from './roll-counts.js';
 import { createCertainty, SecondAsking } from './second-asking.js';
+import { createHealthReader } from './service-health.js';
 import { SessionReports, Sessions, type SessionsPorts } from './sessions.js';
 
 interface ClientsPorts {
   readonly state: State;
   readonly clock: Clock;
   readonly rounds: Rounds;
+  readonly peers: Pick<Peers, 'statuses' | 'isReachable'>;
   readonly changes: IntakePorts['changes'] & PulsePorts['changes'];
   readonly countdowns: SessionsPorts['countdowns'];
   readonly events: {
@@ -49,7 +53,9 @@ export function joinClients(
   const gate = new Gate(state, { noted: events.lacked, whenCertain });
   const counts = new RollCounts(state);
   const calls = new Calls({ state, gate, clock });
-  const reads = new Reads({ ...ports, watches, gate, counts, wake });
+  const callCounts = new ClusterCallCounts({ ...ports, calls });
+  const healthOf = createHealthReader({ counts, callCounts, clock });
+  const reads = new Reads({ ...ports, watches, gate, counts, healthOf, wake });
   const sessions = new Sessions({ ...ports, reports, ended: events.sessionEnded });
   const pulse = new Pulse({ ...ports, connections, reads, reports, gate, isUnsound }, bookmarkMs);
   const flushing = new Flushing({ ...ports, watches, wake });
@@ -73,6 +79,8 @@ export function joinClients(
   const intake = new Intake({ ...ports, ...asked }, limits);
   return {
     ...{ gate, watches, counts, calls, reports, reads, intake, certainty, sessions, pulse },
+    callCounts,
+    healthOf,
     connections: connections as ReadonlySet<ClientConnection>,
     /** For requests of the member itself, which come from no client. */
     host,

@@ -2,6 +2,7 @@
  * Reads of the state as it is now, by whoever has the asker's identities. When they may run is decided
  * elsewhere. What the asker may not read is left out of lists, and refused when it was asked for by name.
  */
+
 import { instancePath, isInstancePath, SERVICES_ROOT, servicePath } from '../../codec/instance.js';
 import type { RecordedDeparture } from '../../tree/departures.js';
 import type { ChangesPage, ChangesRequest } from '../../tree/past.js';
@@ -30,11 +31,13 @@ import { statFor } from '../watches/visibility.js';
 import type { WatchHub } from '../watches/watch-hub.js';
 import type { Gate } from './gate.js';
 import type { RollCounts } from './roll-counts.js';
+import type { HealthReader } from './service-health.js';
 
 interface Asker extends PointAsker {
   readonly gate: Pick<Gate, 'problem' | 'strangerProblem'>;
   readonly watches: Pick<WatchHub, 'subscribersOf'>;
   readonly counts: Pick<RollCounts, 'of'>;
+  readonly healthOf: HealthReader;
 }
 
 /** What roles must allow. 'anyRole': whoever has none would take an empty list for all there is. */
@@ -345,17 +348,22 @@ function rulesOf({ rights }: Tree, root: string): readonly NamedRule[] {
 function listServices(
   tree: Tree,
   { after, limit }: Of<'services'>,
-  { identities, root, counts }: Asker,
+  { identities, root, counts, healthOf }: Asker,
 ): Answer {
   const isShown = (name: string) => tree.mayRead(servicePath(fullName(root, name)), identities);
   const { services, more } = tree.services({ root, after, limit: pageLimit(limit), isShown });
   const shown = services.map(({ name, count, expected }) => {
-    return { name, instances: count, expected, counts: counts.of(fullName(root, name)) };
+    const full = fullName(root, name);
+    return { name, instances: count, expected, counts: counts.of(full), health: healthOf(full) };
   });
   return { type: 'services', services: shown, more };
 }
 
-function viewService(tree: Tree, { service }: Of<'service'>, { watches, counts }: Asker): Answer {
+function viewService(
+  tree: Tree,
+  { service }: Of<'service'>,
+  { watches, counts, healthOf }: Asker,
+): Answer {
   const node = tree.get(servicePath(service));
   const known = tree.settings(service);
   const view = {
@@ -366,6 +374,7 @@ function viewService(tree: Tree, { service }: Of<'service'>, { watches, counts }
     settingsRevision: known?.revision ?? NO_INDEX,
     instances: node?.stat.childCount ?? 0,
     counts: counts.of(service),
+    health: healthOf(service),
     subscribers: watches.subscribersOf(service),
   };
   return { type: 'service', service: view };

@@ -6,6 +6,7 @@
  *
  * Invariant: a read runs only when slot.index ≤ applied index and its turn has come.
  */
+
 import type { State } from '../../tree/tree.js';
 import { unreachable } from '../../types/assert.js';
 import type { Index, Revision } from '../../types/ids.js';
@@ -19,12 +20,14 @@ import { type ClientConnection, notApplied, type Slot } from './connection.js';
 import type { Gate } from './gate.js';
 import { bytesOf, evaluate } from './queries.js';
 import type { RollCounts } from './roll-counts.js';
+import type { HealthReader } from './service-health.js';
 
 interface ReadsPorts {
   readonly state: State;
   readonly rounds: Rounds;
   readonly watches: WatchHub;
   readonly counts: RollCounts;
+  readonly healthOf: HealthReader;
   readonly gate: Gate;
   readonly clock: Clock;
   /** There is more to do in another turn. */
@@ -236,13 +239,13 @@ export class Reads {
   #perform(slot: Slot): void {
     const { work, connection, id, identities } = slot;
     if (work === undefined || slot.done !== undefined || connection.isClosed) return;
-    const { state, watches, gate, counts } = this.#ports;
+    const { state, watches, gate, counts, healthOf } = this.#ports;
     const { tree } = state;
     const { revision } = tree;
     switch (work.type) {
       case 'read': {
         const { session, root } = connection.speaker;
-        const asker = { identities, root, session, watches, gate, counts };
+        const asker = { identities, root, session, watches, gate, counts, healthOf };
         const answer = evaluate(tree, work.query, asker);
         return this.finish(slot, { type: 'answer', id, answer, revision }, bytesOf(answer));
       }

@@ -2,17 +2,19 @@
  * How many instances of a service are in which state, and since when that is so. A service is counted when somebody asks for it
  * first; from then on each change is. Invariant: the counts are those of the tree as it is now.
  */
+
 import { expectedOf } from '../../codec/balancing-fields.js';
 import { decodeInstance, isInstancePath, servicePath } from '../../codec/instance.js';
 import { decodeSettings } from '../../codec/settings.js';
+import type { HealthInput } from '../../roll/service-health.js';
 import type { State } from '../../tree/tree.js';
 import type { TreeEvent } from '../../types/event.js';
-import type { InstanceState } from '../../types/instance.js';
+import type { Revision } from '../../types/ids.js';
+import { type ShownState, shownState } from '../../types/instance.js';
 import { nameOf, parentPath } from '../../types/path.js';
+import type { Departure } from '../../types/record.js';
 import type { StateCounts } from '../query.js';
-
-/** What callers make of an instance: nobody knows whether a suspect is still UP. */
-type Standing = InstanceState | 'SUSPECT';
+import { Losses } from './losses.js';
 
 const NOTHING = new Uint8Array();
 
@@ -48,11 +50,21 @@ export class RollCounts {
 
   /** `service`: its full name. */
   of(service: string): StateCounts {
+    return this.#of(service);
+  }
+
+  /** `service` is a full name; `now` is in milliseconds since 1970. */
+  healthInputOf(service: string, now: number): Omit<HealthInput, 'calls'> {
+    return this.#of(service).healthInput(() => this.#state.tree.departures(service), now);
+  }
+
+  #of(service: string): Counted {
     const path = servicePath(service);
     let counted = this.#counted.get(path);
     if (counted === undefined) {
       counted = this.#count(service, path);
-      this.#counted.set(path, counted);
+      // No event would ever evict the entry of a service that does not exist.
+      if (this.#state.tree.stat(path) !== undefined) this.#counted.set(path, counted);
     }
     return counted;
   }
@@ -61,7 +73,7 @@ export class RollCounts {
     const { tree } = this.#state;
     const nodes = tree.children(path, ALL)?.nodes ?? [];
     const counted = new Counted();
-    for (const node of nodes) counted.set(nameOf(node.path), standingOf(node));
+    for (const node of nodes) counted.set(nameOf(node.path), entryOf(node));
     const left = tree.departures(service).at(-1)?.time ?? 0;
     const own = tree.get(path);
     counted.expect(expectedIn(own?.data), own?.stat.modifyTime ?? 0);
@@ -78,8 +90,16 @@ class Counted implements StateCounts {
   down = 0;
   suspect = 0;
   since = 0;
-  readonly #standings = new Map<string, Standing>();
+  readonly #entries = new Map<string, Entry>();
   #expected = 0;
+  #losses: Losses | undefined;
+
+  healthInput(departures: () => readonly Departure[], now: number): Omit<HealthInput, 'calls'> {
+    const { up, starting, draining, down, suspect } = this;
+    this.#losses ??= new Losses(departures(), this.#entries, now);
+    const expected = this.#expected;
+    return { up, starting, draining, down, suspect, expected, ...this.#losses.at(now) };
+  }
 
   /** A service is short since somebody has said that there are to be more. */
   expect(expected: number, time: number): void {
@@ -88,27 +108,32 @@ class Counted implements StateCounts {
   }
 
   heed(event: TreeEvent, time: number): void {
-    const standing = event.type === 'deleted' ? undefined : standingOf(event);
-    if (this.set(nameOf(event.path), standing)) this.since = time;
+    const entry = event.type === 'deleted' ? undefined : entryOf(event);
+    if (this.set(nameOf(event.path), entry)) this.since = time;
   }
 
-  /** Whether the counts are others now. */
-  set(id: string, standing: Standing | undefined): boolean {
-    const before = this.#standings.get(id);
-    if (before === standing) return false;
-    if (before !== undefined) this[FIELDS[before]]--;
-    if (standing === undefined) this.#standings.delete(id);
+  /** Returns whether the counts changed. */
+  set(id: string, entry: Entry | undefined): boolean {
+    const before = this.#entries.get(id);
+    this.#losses = undefined;
+    if (before !== undefined) this[FIELDS[before.state]]--;
+    if (entry === undefined) this.#entries.delete(id);
     else {
-      this[FIELDS[standing]]++;
-      this.#standings.set(id, standing);
+      this[FIELDS[entry.state]]++;
+      this.#entries.set(id, entry);
     }
-    return true;
+    return before?.state !== entry?.state;
   }
+}
+
+interface Entry {
+  readonly state: ShownState;
+  readonly createRevision: Revision;
 }
 
 const FIELDS = {
   ...{ UP: 'up', STARTING: 'starting', DRAINING: 'draining', DOWN: 'down', SUSPECT: 'suspect' },
-} as const satisfies Record<Standing, Exclude<keyof StateCounts, 'since'>>;
+} as const satisfies Record<ShownState, Exclude<keyof StateCounts, 'since'>>;
 
 /** Of the node of a service, which holds its settings. */
 function expectedIn(data: Uint8Array = NOTHING): number {
@@ -116,7 +141,7 @@ function expectedIn(data: Uint8Array = NOTHING): number {
 }
 
 /** Undefined: the node holds no instance. */
-function standingOf(node: Parameters<typeof decodeInstance>[0]): Standing | undefined {
+function entryOf(node: Parameters<typeof decodeInstance>[0]): Entry | undefined {
   const instance = decodeInstance(node);
-  return instance?.suspect === true && instance.state === 'UP' ? 'SUSPECT' : instance?.state;
+  return instance && { state: shownState(instance), createRevision: instance.createRevision };
 }

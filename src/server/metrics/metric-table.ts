@@ -3,7 +3,9 @@
  * where it stands in a reading. No label ever holds a path, a session or an address; the number of series
  * is bounded. `docs/metrics.md` lists them, and a test holds the two together.
  */
+
 import { PENDING_BYTES_MAX, PENDING_REQUESTS_MAX } from '../../types/limits.js';
+import { compareHealth } from '../../types/service-health.js';
 import type { Readable, Sample } from './readable.js';
 import type { InstanceCount, Reading } from './reading.js';
 
@@ -78,9 +80,9 @@ const GAUGES: Plain = {
     'Streams and calls of clients that the member serves.',
     (r) => r.figures.attachments,
   ],
-  services_short: [
-    'Services with fewer instances UP than expected.',
-    (r) => r.expectations.filter(({ expected, up }) => up < expected).length,
+  services_unhealthy: [
+    'Services that are degraded or down.',
+    (r) => r.health.filter(({ health }) => health !== 'healthy').length,
   ],
   caller_behind_max_seconds: [
     'Longest time that a caller has been behind; 0: none is.',
@@ -161,8 +163,13 @@ const LABELLED: Table = {
   },
   instances: {
     type: 'gauge',
-    help: 'Instances on the roll, by service and state. SUSPECT: it fell silent together with many others, or has not registered again since a restore.',
+    help: 'Instances on the roll, by service and state. SUSPECT: it timed out, or has not registered again since a restore, and is served as a last resort.',
     values: ({ instances }) => samplesOf(instances),
+  },
+  service_health: {
+    type: 'gauge',
+    help: 'Always 1. The labels give the health of a service (healthy, degraded or down) and its reason.',
+    values: ({ health }) => healthSamples(health),
   },
   service_expected_instances: {
     type: 'gauge',
@@ -264,6 +271,17 @@ function durationSamples({ service, times }: Reading['calls']['services'][number
     { metricName: `${name}_sum`, value: times.sumUs / 1_000_000, labels: { service } },
     { metricName: `${name}_count`, value: times.count, labels: { service } },
   ];
+}
+
+/** Alerts depend on the series of unhealthy services, so these have a much higher bound. */
+const UNHEALTHY_SERVICES_MAX = 1_000;
+
+function healthSamples(services: Reading['health']): Sample[] {
+  const unhealthy = services.filter(({ health }) => health !== 'healthy').sort(compareHealth);
+  const healthy = services.filter(({ health }) => health === 'healthy');
+  return [...unhealthy.slice(0, UNHEALTHY_SERVICES_MAX), ...healthy.slice(0, SERVICES_MAX)].map(
+    ({ service, health, reason }) => ({ value: 1, labels: { service, status: health, reason } }),
+  );
 }
 
 type Counted = Pick<InstanceCount, 'service' | 'count'>;

@@ -10,12 +10,14 @@ import type { Tree } from '../../tree/tree.js';
 import type { CallTimes } from '../../types/call-times.js';
 import type { CallerCounts } from '../../types/callers.js';
 import type { History } from '../../types/history.js';
+import { isHealthy, shownState } from '../../types/instance.js';
 import { INSTANCES_COUNTED_AT_ONCE_MAX, PAGE_BYTES_MAX } from '../../types/limits.js';
 import { quorumSize } from '../../types/membership.js';
 import { rootAbove } from '../../types/namespace.js';
 import type { TreeNode } from '../../types/node.js';
 import { nameOf, ROOT } from '../../types/path.js';
 import type { Clock } from '../../types/ports.js';
+import type { ServiceHealth } from '../../types/service-health.js';
 import { countCallers } from '../clients/callers.js';
 import type { Calls } from '../clients/calls.js';
 import type { Connections, Traffic } from '../connections.js';
@@ -44,6 +46,8 @@ export interface Reading {
   readonly instances: readonly InstanceCount[];
   /** Of services where somebody has said how many instances there are to be. */
   readonly expectations: readonly ServiceExpectation[];
+  /** Every service of the default namespace, in order of name. */
+  readonly health: readonly NamedHealth[];
   readonly departures: readonly DepartureCount[];
   readonly callers: CallerCounts;
   /** As callers have reported them here. */
@@ -70,6 +74,10 @@ interface ServiceExpectation {
   readonly service: string;
   readonly expected: number;
   readonly up: number;
+}
+
+interface NamedHealth extends Pick<ServiceHealth, 'health' | 'reason'> {
+  readonly service: string;
 }
 
 export interface InstanceCount {
@@ -106,6 +114,7 @@ export function createReader(
 ): () => Promise<Reading> {
   return async () => {
     const counts = await countInstances(() => member.core.tree, pause);
+    const health = await readHealth(() => member.core, pause);
     const { core, connections } = member;
     const { tree, raft } = core;
     const { role, term, commitIndex, appliedIndex } = core.status();
@@ -125,6 +134,7 @@ export function createReader(
       sessions: tree.sessionCount,
       nodes: tree.nodeCount,
       ...counts,
+      health,
       departures: core.parts.recent.departures.all(counts.instances.map(({ service }) => service)),
       calls: callsBy(core.parts.clients.calls),
       callers: countCallers(core.parts.clients.connections, clock.nowMs()),
@@ -201,6 +211,26 @@ export async function countInstances(
   return { instances, expectations };
 }
 
+/** The first evaluation of a service decodes its instances, so this pauses between services. */
+async function readHealth(
+  core: () => Member['core'],
+  pause: () => Promise<unknown>,
+): Promise<NamedHealth[]> {
+  const all: NamedHealth[] = [];
+  let instances = 0;
+  for await (const services of childrenOf(() => core().tree, pause)(SERVICES_ROOT))
+    for (const { path, stat } of services) {
+      const service = nameOf(path);
+      const { health, reason } = core().parts.clients.healthOf(service);
+      all.push({ service, health, reason });
+      instances += stat.childCount;
+      if (instances < INSTANCES_COUNTED_AT_ONCE_MAX) continue;
+      instances = 0;
+      await pause();
+    }
+  return all;
+}
+
 /** Pages of a node's children. Between them, after `INSTANCES_COUNTED_AT_ONCE_MAX` nodes, the member goes on with its work. */
 function childrenOf(tree: () => Tree, pause: () => Promise<unknown>) {
   let looked = 0;
@@ -218,17 +248,16 @@ function childrenOf(tree: () => Tree, pause: () => Promise<unknown>) {
   };
 }
 
-/** Nobody knows whether a suspect is still UP: it counts as what people are shown, a SUSPECT. */
 async function countStates(pages: AsyncIterable<readonly TreeNode[]>) {
   const states = new Map<string, number>();
   let up = 0;
   for await (const nodes of pages)
     for (const node of nodes) {
-      const { state, suspect } = decodeInstance(node) ?? {};
-      if (state === undefined) continue;
-      const shown = suspect && state === 'UP' ? 'SUSPECT' : state;
+      const instance = decodeInstance(node);
+      if (instance === undefined) continue;
+      const shown = shownState(instance);
       states.set(shown, (states.get(shown) ?? 0) + 1);
-      if (shown === 'UP') up++;
+      if (isHealthy(instance)) up++;
     }
   return { states, up };
 }

@@ -53,7 +53,7 @@ test(
       expect(await troubles()).toMatchObject([
         {
           word: 'LOST',
-          text: expect.stringMatching(/\bweb\b\D*1\D+2\b/),
+          text: mentioning('web', '1 UP', '1 LOST'),
           cause: 'services/web?tab=left',
         },
       ]);

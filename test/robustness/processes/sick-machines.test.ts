@@ -130,7 +130,7 @@ test(
     const found = await examine(cluster);
     expect(found.filter((line) => /^(services|quorum) /.test(line))).toMatchInlineSnapshot(`
       [
-        "services web: 0 of 10 UP",
+        "services web: down, no instance is UP (0 of 10 UP)",
         "quorum : one more loss stops writes",
       ]
     `);

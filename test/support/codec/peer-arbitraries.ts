@@ -97,6 +97,9 @@ export function anyPeerMessage(): fc.Arbitrary<PeerMessage> {
       httpAddress: anyText(),
       peerProof: fc.constantFrom(...PEER_PROOFS),
       slowReaders: fc.array(fc.record({ service: anyText(), needsMs: anyNumber() })),
+      callCounts: fc.array(
+        fc.record({ service: anyText(), requests: anyNumber(), failures: anyNumber() }),
+      ),
     }),
     fc.record({
       type: fc.constant('digest' as const),

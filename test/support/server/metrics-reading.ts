@@ -34,6 +34,10 @@ export const SOURCE: Reading = {
   nodes: 12,
   followers: [{ name: 'r2', lag: 5 }],
   instances: [{ service: 'web', state: 'UP', count: 2 }],
+  health: [
+    { service: 'api', health: 'healthy', reason: 'ok' },
+    { service: 'web', health: 'degraded', reason: 'most_missing' },
+  ],
   expectations: [
     { service: 'api', expected: 3, up: 3 },
     { service: 'web', expected: 10, up: 2 },

@@ -1,4 +1,5 @@
 /** Views as a member makes them, for pictures and for numbers that no test cluster has: healthy, in trouble, with thousands of services. */
+
 import type {
   Calls,
   Counts,
@@ -8,6 +9,8 @@ import type {
   ServiceRow,
   Views,
 } from '../../../src/types/views.js';
+import { describeHealthReason } from '../../../src/words/service-health.js';
+import { healthOf } from '../summary.js';
 
 export interface Scene {
   readonly services: number;
@@ -53,8 +56,11 @@ export function serviceRows(scene: Scene): ServiceRow[] {
     const isShort = scene.isInTrouble && i === 0;
     const own = isShort ? { up: 9, missing: 3 } : i === 15 ? { up: 2, draining: 1 } : { up };
     const instances = isShort ? 9 : i === 15 ? 3 : up;
+    const counted = { name, instances, expected: i % 3 === 0 ? up : 0, ...counts(own) };
+    const row = { ...counted, ...healthOf(counted) };
     return {
-      ...{ name, instances, expected: i % 3 === 0 ? up : 0, ...counts(own) },
+      ...row,
+      reasonText: describeHealthReason(row),
       since: scene.time - (isShort ? 7 * MINUTE : (i + 1) * 3 * DAY),
       calls: calls(612 / (i + 1), isShort ? 37 : 0),
     };

@@ -1,7 +1,7 @@
 /** Goal: a service with one survivor of ten is shown as what it is, wherever operators look. */
 import { expect, it } from 'vitest';
 import { countUp } from '../../../src/cli/picture.js';
-import { describeShort } from '../../../src/cli/top/columns.js';
+import { describeUnhealthy } from '../../../src/cli/top/columns.js';
 import { describeStates, describeUp } from '../../../src/words/expected.js';
 import { instance } from '../../support/instance.js';
 import { summary } from '../../support/summary.js';
@@ -19,12 +19,30 @@ it('a service says how its instances are, and how many there are to be where som
   expect(describeStates(summary({ up: 3, suspect: 1 }))).toMatchInlineSnapshot(`"3 UP, 1 SUSPECT"`);
 });
 
-it('the first few short services are named, and the rest is counted', () => {
+it('the first few unhealthy services are named, and the rest is counted', () => {
   const many = Array.from({ length: 7 }, (_, i) => ({ ...web, service: `s${i}` }));
-  expect(describeShort(many)).toMatchInlineSnapshot(
-    `"s0: 1 of 10 UP; s1: 1 of 10 UP; s2: 1 of 10 UP; s3: 1 of 10 UP; s4: 1 of 10 UP; and 2 more services"`,
+  expect(describeUnhealthy(many)).toMatchInlineSnapshot(
+    `
+    [
+      "s0 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
+      "s1 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
+      "s2 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
+      "s3 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
+      "s4 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
+      "and 2 more services",
+    ]
+  `,
   );
-  expect(describeShort(many.slice(1))).toMatchInlineSnapshot(
-    `"s1: 1 of 10 UP; s2: 1 of 10 UP; s3: 1 of 10 UP; s4: 1 of 10 UP; s5: 1 of 10 UP; and 1 more service"`,
+  expect(describeUnhealthy(many.slice(1))).toMatchInlineSnapshot(
+    `
+    [
+      "s1 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
+      "s2 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
+      "s3 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
+      "s4 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
+      "s5 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
+      "and 1 more service",
+    ]
+  `,
   );
 });

@@ -36,7 +36,7 @@ it.each([
   [
     'service',
     summaryRow(summary()),
-    'service instances expected up starting draining down suspect missing sinceTime',
+    'service instances expected up starting draining down suspect missing health reason lost failedShare sinceTime',
   ],
 ])('a row of a %s holds the promised fields and no others', (_, row, fields) => {
   expect(Object.keys(row).join(' ')).toBe(fields);

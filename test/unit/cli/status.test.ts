@@ -33,8 +33,8 @@ it('a certificate that ends within two weeks is told of, with the command that r
 it('services that nobody could count are null for programs, not an empty list', () => {
   const status = { leader: undefined } as never;
   const none = { standing: status, members: [] };
-  expect(statusJson(none, undefined)).toMatchObject({ short: null });
-  expect(statusJson(none, [])).toMatchObject({ short: [] });
+  expect(statusJson(none, undefined)).toMatchObject({ unhealthy: null });
+  expect(statusJson(none, [])).toMatchObject({ unhealthy: [] });
 });
 
 it('a cluster of some size fits 80 columns, with nothing cut', () => {

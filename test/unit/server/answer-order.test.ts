@@ -1,10 +1,12 @@
 /** Where an answer stands among the events and snapshots of its connection: never ahead of older ones (W7). */
+
 import { describe, expect, it } from 'vitest';
 import { Reads, Rounds } from '../../../src/server/clients/reads.js';
 import { RollCounts } from '../../../src/server/clients/roll-counts.js';
 import type { WatchStart } from '../../../src/server/service.js';
 import { asIndex } from '../../../src/types/ids.js';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/types/limits.js';
+import { healthOf } from '../../support/summary.js';
 import { create } from '../../support/tree/driver.js';
 import { openGate } from './open-gate.js';
 import { loneConnection, rev, Solo, shortly, type TestClient } from './support.js';
@@ -115,7 +117,15 @@ describe('an answer', () => {
     const { driver: state, hub: watches } = setting;
     const turns = { clock: { nowMs: () => 0, wallMs: () => 0 }, wake: () => {} };
     const counts = new RollCounts(state);
-    const reads = new Reads({ state, rounds, watches, counts, gate: openGate(), ...turns });
+    const reads = new Reads({
+      state,
+      rounds,
+      watches,
+      counts,
+      healthOf: () => healthOf(),
+      gate: openGate(),
+      ...turns,
+    });
     const base = { type: 'watch', timeoutMs: 0, watch: 1, path: '/a', scope: 'children' } as const;
     const watch: WatchStart = { ...base, id: 1, start: rev(2) };
     reads.addWatch(connection.open(1, 1_000, watch), watch);

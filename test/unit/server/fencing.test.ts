@@ -31,6 +31,7 @@ function statusOf(id: typeof B, of: Partial<MemberStatus>): MemberStatus {
     knownVersion: 1,
     peerProof: 'none',
     slowReaders: [],
+    callCounts: [],
   } as const;
   return { type: 'status', id: id!, ...numbers, ...addresses, ...rest, ...of };
 }

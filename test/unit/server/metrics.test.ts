@@ -29,7 +29,10 @@ test('a service with one survivor of ten is short, and who left is counted by re
   const text = await metrics.registry.metrics();
   expect(text).toContain('rollcall_service_expected_instances{service="web"} 10\n');
   expect(text).toContain('rollcall_service_up_instances{service="web"} 2\n');
-  expect(text).toContain('rollcall_services_short 1\n');
+  expect(text).toContain(
+    'rollcall_service_health{service="web",status="degraded",reason="most_missing"} 1\n',
+  );
+  expect(text).toContain('rollcall_services_unhealthy 1\n');
   expect(text).toContain('rollcall_departures_total{service="web",reason="expired"} 8\n');
   expect(text).toContain('rollcall_callers{state="stale"} 1\n');
   expect(text).toContain('rollcall_service_calls_total{service="web",result="error"} 1\n');

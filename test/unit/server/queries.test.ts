@@ -1,4 +1,5 @@
 /** Every question about the state, its pages, and what it answers when there is nothing. */
+
 import { describe, expect, it } from 'vitest';
 import { evaluate } from '../../../src/server/clients/queries.js';
 import type { Answer, Query } from '../../../src/server/query.js';
@@ -9,6 +10,7 @@ import {
   WHOLE_ANSWER_BYTES_MAX,
 } from '../../../src/types/limits.js';
 import { textsOf } from '../../support/names.js';
+import { healthOf } from '../../support/summary.js';
 import {
   bytes,
   create,
@@ -30,6 +32,7 @@ const nobody = {
   counts: {
     of: () => ({ up: 0, starting: 0, draining: 0, down: 0, suspect: 0, since: 0 }),
   },
+  healthOf: () => healthOf(),
   gate: openGate(),
 };
 

@@ -1,4 +1,5 @@
 /** Reads that wait for a quorum that does not come. */
+
 import { expect, test } from 'vitest';
 import { Reads, Rounds } from '../../../src/server/clients/reads.js';
 import { RollCounts } from '../../../src/server/clients/roll-counts.js';
@@ -6,6 +7,7 @@ import type { ReadRequest } from '../../../src/server/service.js';
 import { WatchHub } from '../../../src/server/watches/watch-hub.js';
 import { Tree } from '../../../src/tree/tree.js';
 import { asIndex } from '../../../src/types/ids.js';
+import { healthOf } from '../../support/summary.js';
 import { openGate } from './open-gate.js';
 import { loneConnection, rev } from './support.js';
 
@@ -23,7 +25,15 @@ class Setting {
     const { rounds } = this;
     const state = { tree };
     const counts = new RollCounts(state);
-    this.reads = new Reads({ state, rounds, watches, counts, gate: openGate(), ...turns });
+    this.reads = new Reads({
+      state,
+      rounds,
+      watches,
+      counts,
+      healthOf: () => healthOf(),
+      gate: openGate(),
+      ...turns,
+    });
   }
 
   turn(nowMs: number): void {

@@ -1,22 +1,13 @@
 /** Goal: the page and the alarms call the same service bad. */
+
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import {
-  FAILING_PER_SECOND,
-  FAILING_SHARE,
-  isFailing,
-  isSlow,
-  SLOW_MS,
-  SLOW_PER_SECOND,
-  SLOW_TIMES_USUAL,
-} from '../../../src/words/alarms.js';
+import { HEALTH_REASONS } from '../../../src/types/service-health.js';
+import { isSlow, SLOW_MS, SLOW_PER_SECOND, SLOW_TIMES_USUAL } from '../../../src/words/alarms.js';
 
 const RULES = readFileSync('cluster/prometheus/rollcall.rules.yaml', 'utf8');
 
 test('the alarms have the same bounds', () => {
-  expect(RULES).toContain(
-    `rollcall:service_failing > ${FAILING_SHARE} and rollcall:service_calls >= ${FAILING_PER_SECOND}`,
-  );
   expect(RULES).toContain(`rollcall:service_p99_seconds > ${SLOW_MS / 1_000}\n`);
   expect(RULES).toContain(
     `rollcall:service_p99_seconds > ${SLOW_TIMES_USUAL} * quantile_over_time(0.5`,
@@ -24,9 +15,20 @@ test('the alarms have the same bounds', () => {
   expect(RULES).toContain(`and rollcall:service_calls >= ${SLOW_PER_SECOND}\n`);
 });
 
+test('the alerts select only reasons that the members report', () => {
+  const selected = [...RULES.matchAll(/service_health\{reason=~?"([^"]+)"/g)];
+  const reasons = new Set(selected.flatMap((match) => match[1]!.split('|')));
+  expect(Object.keys(HEALTH_REASONS).filter((reason) => !reasons.delete(reason))).toEqual([
+    'empty',
+    'instances_down',
+    'idle',
+    'ok',
+  ]);
+  expect([...reasons]).toEqual([]);
+});
+
 test('a few calls, and what is slow every day, wake nobody', () => {
-  const seen = { perSecond: 10, failedShare: 0.06, p99Ms: 1_500 };
-  expect([isFailing(seen), isFailing({ ...seen, perSecond: 0.4 })]).toEqual([true, false]);
+  const seen = { perSecond: 10, p99Ms: 1_500 };
   expect([isSlow(seen, 400), isSlow(seen, 800), isSlow({ ...seen, perSecond: 1 }, 400)]).toEqual([
     true,
     false,

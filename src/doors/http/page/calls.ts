@@ -1,9 +1,11 @@
 /** How calls go, as callers tell all members: of the last minute, or the last two where one has just begun. */
+
 import type { CallsRow } from '../../../gen/index.js';
+import { areCallsFailing } from '../../../roll/service-health.js';
 import { CallTimes } from '../../../types/call-times.js';
 import { CALLS_MINUTES } from '../../../types/limits.js';
 import type { Calls, Problem } from '../../../types/views.js';
-import { isFailing, isSlow, SLOW_MS } from '../../../words/alarms.js';
+import { isSlow, SLOW_MS } from '../../../words/alarms.js';
 import type { Sight } from './sight.js';
 
 const MINUTE_MS = 60_000;
@@ -66,27 +68,38 @@ function seen(
 /** Of each of these the last hour is looked at. */
 const LOOKED_AT_MAX = 20;
 
-/** The worst first. */
-export function callProblems(sight: Sight, { byName }: CallsSeen): Promise<Problem[]> {
-  return sight.lately('services that fail', async () => {
-    const doubted = [...byName]
-      .filter(([, calls]) => isFailing(calls) || isSlow(calls, 0))
-      .sort(([, a], [, b]) => b.failedShare - a.failedShare || b.p99Ms - a.p99Ms);
-    const looked = doubted.slice(0, LOOKED_AT_MAX);
-    return (await Promise.all(looked.map((one) => problemIn(sight, one)))).flat();
+/** When the calls to each of these services began to fail, in milliseconds since 1970. */
+export async function failingSince(
+  sight: Sight,
+  services: readonly string[],
+): Promise<ReadonlyMap<string, number>> {
+  const isFailing = (minute: CallsRow) => areCallsFailing({ ...minute, windowMs: MINUTE_MS });
+  const entries = services.map(async (service, i) => {
+    const minutes = i < LOOKED_AT_MAX ? await lastHourOf(sight, service) : [];
+    return [service, beganAt(minutes, isFailing) ?? sight.time - (sight.time % MINUTE_MS)] as const;
+  });
+  return new Map(await Promise.all(entries));
+}
+
+/** The slowest first. Latency needs an hour of history, so it is not part of a service's health. */
+export async function slowProblems(sight: Sight, { byName }: CallsSeen): Promise<Problem[]> {
+  const candidates = [...byName]
+    .filter(([, calls]) => isSlow(calls, 0))
+    .sort(([, a], [, b]) => b.p99Ms - a.p99Ms)
+    .slice(0, LOOKED_AT_MAX);
+  return (await Promise.all(candidates.map((one) => problemIn(sight, one)))).flat();
+}
+
+function lastHourOf(sight: Sight, service: string): Promise<readonly CallsRow[]> {
+  return sight.lately(`last hour of ${service}`, async () => {
+    const found = await sight.own('Calls', { service, minutes: CALLS_MINUTES });
+    return found?.minutes ?? [];
   });
 }
 
 async function problemIn(sight: Sight, [service, calls]: [string, Calls]): Promise<Problem[]> {
-  const found = await sight.own('Calls', { service, minutes: CALLS_MINUTES });
-  const minutes = found?.minutes ?? [];
+  const minutes = await lastHourOf(sight, service);
   const place = { cause: `services/${encodeURIComponent(service)}`, causeText: 'Which instances' };
-  if (isFailing(calls)) {
-    const percent = (100 * calls.failedShare).toPrecision(2);
-    const text = `${percent} % of the calls to ${service} fail`;
-    const since = beganAt(minutes, (row) => isFailing(seen(row, MINUTE_MS)));
-    return [{ level: 'broken', word: 'FAILING', text, since: since ?? sight.time, ...place }];
-  }
   const usual = minutes.map(({ p99Ms }) => p99Ms).sort((a, b) => a - b);
   if (!isSlow(calls, usual[usual.length >> 1] ?? 0)) return [];
   const text = `One in a hundred calls to ${service} takes ${(calls.p99Ms / 1_000).toFixed(1)} s or more`;

@@ -1,11 +1,11 @@
 /** The first view: what is wrong, since when, and what has changed. */
-import { isHeavy, type NowView, type Problem, type ServiceRow } from '../../../types/views.js';
-import { callProblems, callsOf } from './calls.js';
-import { LATELY_MS, type Loss, lossesIn } from './gone.js';
+import { compareHealth } from '../../../types/service-health.js';
+import type { NowView, Problem, ServiceRow } from '../../../types/views.js';
+import { callsOf, failingSince, slowProblems } from './calls.js';
+import { LATELY_MS } from './gone.js';
 import { asHappening, pastSince } from './happenings.js';
 import { memberProblems, pictureOf, survivalIn } from './members.js';
-import { placeOf } from './query.js';
-import { allServices, nobodyIn, shortage, sumOf } from './services.js';
+import { allServices, healthProblem, sumOf } from './services.js';
 import type { Sight } from './sight.js';
 
 const LINES_MAX = 50;
@@ -17,17 +17,20 @@ export async function nowView(sight: Sight): Promise<Omit<NowView, 'frame'>> {
     pictureOf(sight),
     pastSince(sight, sight.time - LATELY_MS),
   ]);
-  const [failing, losses] = await Promise.all([
-    callProblems(sight, calls),
-    lossesIn(sight, services, past.events),
+  const unhealthy = services.filter(({ health }) => health !== 'healthy').sort(compareHealth);
+  const failing = unhealthy.filter(({ reason }) => reason === 'calls_failing');
+  const [began, slow] = await Promise.all([
+    failingSince(
+      sight,
+      failing.map(({ name }) => name),
+    ),
+    slowProblems(sight, calls),
   ]);
   const ofMembers = picture === undefined ? [] : memberProblems(sight, picture);
-  const ofServices = services.flatMap((row) => [
-    ...shortage(row),
-    // Who went without a word says more than that nobody is left.
-    ...(losses.has(row.name) ? [lossProblem(row, losses.get(row.name)!)] : nobodyIn(row)),
-  ]);
-  const problems = worstFirst([...ofMembers, ...failing, ...ofServices]);
+  const ofServices = unhealthy.map((row) =>
+    healthProblem({ ...row, since: began.get(row.name) ?? row.since }),
+  );
+  const problems = worstFirst(ofMembers, [...ofServices, ...slow]);
   return {
     problems: problems.slice(0, LINES_MAX),
     problemsInAll: problems.length,
@@ -48,20 +51,8 @@ function absentIn({ expected, instances }: ServiceRow): number {
   return Math.max(0, expected - instances);
 }
 
-/** Of one kind they come as they are. */
-function worstFirst(problems: readonly Problem[]): Problem[] {
-  const broken = problems.filter(({ level }) => level === 'broken');
-  return [...broken, ...problems.filter(({ level }) => level === 'risk')];
-}
-
-function lossProblem({ name, instances }: ServiceRow, { lost, since }: Loss): Problem {
-  const all = instances + lost;
-  return {
-    level: isHeavy({ instances, lost }) ? 'broken' : 'risk',
-    word: 'LOST',
-    text: `${name} has lost ${lost} of ${all} instances without a word`,
-    since,
-    cause: `${placeOf(name)}?tab=left`,
-    causeText: 'Who left, and why',
-  };
+/** A broken cluster comes first, and a cluster that is only at risk comes last. */
+function worstFirst(ofMembers: readonly Problem[], ofServices: readonly Problem[]): Problem[] {
+  const broken = [...ofMembers, ...ofServices].filter(({ level }) => level === 'broken');
+  return [...broken, ...[...ofServices, ...ofMembers].filter(({ level }) => level === 'risk')];
 }

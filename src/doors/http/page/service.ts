@@ -1,5 +1,6 @@
 /** One service: its instances, who left lately, and who calls it. */
-import { serviceProblem, withMissing } from '../../../api/catalog.js';
+
+import { serviceProblem } from '../../../api/catalog.js';
 import { expectedOf } from '../../../codec/balancing-fields.js';
 import { instancePath } from '../../../codec/instance.js';
 import { rolloutOf } from '../../../roll/rollout.js';
@@ -7,12 +8,13 @@ import type { Caller } from '../../../types/callers.js';
 import { RollcallError } from '../../../types/errors.js';
 import type { Instance } from '../../../types/instance.js';
 import { PAGE_ROWS_MAX } from '../../../types/limits.js';
-import type { InstanceRow, ServiceRow, ServiceView } from '../../../types/views.js';
+import type { InstanceRow, ServiceView } from '../../../types/views.js';
 import { describeRollout } from '../../../words/expected.js';
 import { shownState } from '../../../words/names.js';
 import { type CallsSeen, callsOf } from './calls.js';
 import { goneFrom } from './gone.js';
 import { numberOf, type Query } from './query.js';
+import { serviceRow } from './services.js';
 import type { Sight } from './sight.js';
 
 const LATELY_MS = 15 * 60_000;
@@ -38,9 +40,9 @@ export async function serviceView(sight: Sight, query: Query): Promise<Omit<Serv
   const { policy, minimumHealthy, fields } = service.settings;
   const rollout = rolloutOf(service.settings);
   const since = service.counts.since || (gone[0]?.time ?? 0);
-  const terms = { name, expected: expectedOf(fields), since };
+  const row = serviceRow({ ...service, name, expected: expectedOf(fields) });
   return {
-    service: { ...countOf(roll.instances, terms), ...(sum && { calls: sum }) },
+    service: { ...row, since, ...(sum && { calls: sum }) },
     instances: await rowsOf(sight, shown, calls),
     matching: found.length,
     callsSilent: all.silent,
@@ -74,17 +76,6 @@ function isWanted(
   );
 }
 
-function countOf(
-  instances: readonly Instance[],
-  terms: Pick<ServiceRow, 'name' | 'expected' | 'since'>,
-): ServiceRow {
-  const counts = { UP: 0, STARTING: 0, DRAINING: 0, DOWN: 0, SUSPECT: 0 };
-  for (const instance of instances) counts[shownState(instance)]++;
-  const { UP: up, STARTING: starting, DRAINING: draining, DOWN: down, SUSPECT: suspect } = counts;
-  const states = withMissing({ up, starting, draining, down, suspect }, terms.expected);
-  return { ...terms, instances: instances.length, ...states };
-}
-
 async function rowsOf(
   sight: Sight,
   instances: readonly Instance[],
@@ -101,7 +92,7 @@ async function rowsOf(
     const calls = byName.get(id);
     return {
       ...{ id, state, address, port, url, zone, weight, tags },
-      isSuspect: instance.suspect === true,
+      isSuspect: shownState(instance) === 'SUSPECT',
       version: tags.version ?? '',
       joined: stat?.createTime ?? instance.registeredAt,
       session: stat?.owner ?? 0,

@@ -12,6 +12,7 @@ import type {
   ValuesView,
   ValueVersion,
 } from '../../../types/views.js';
+import { describeHealth } from '../../../words/service-health.js';
 import { count, describeSize } from '../../../words/sizes.js';
 
 /** Lines that belong together; an empty block is left out. */
@@ -116,6 +117,7 @@ export const serviceText: Writer<ServiceView> = (view, at) => {
   return [
     [
       `${name}: ${up}${expected > 0 ? ` of ${expected}` : ''} UP since ${exact(since)}`,
+      ...(service.reason === 'ok' ? [] : [`Health: ${describeHealth(service)}`]),
       ...(calls === undefined ? [] : [`Calls, last minute: ${callsText(calls)}`]),
     ],
     [...aligned(instances.map(instanceCells)), ...(more > 0 ? [`and ${more} more`] : [])],

@@ -165,7 +165,7 @@ test('a service that has lost somebody says so in each view, though nobody has s
   expect([lost.word, lost.text]).toMatchInlineSnapshot(`
     [
       "LOST",
-      "losing has lost 1 of 2 instances without a word",
+      "losing is degraded, instances timed out or disconnected (1 UP, 1 LOST)",
     ]
   `);
 });

@@ -60,7 +60,7 @@ function member(name: string, change: Change = {}, view: object | null = {}): Me
 function facts(third: MemberFacts, more: Partial<ClusterFacts> = {}): ClusterFacts {
   const members = [member('r1'), member('r2'), third];
   const status = { ...members[0]!.view!, clusterVersion: 8, autoUpgrade: false, votersWanted: 3 };
-  return { status, members, short: [], now: NOW, ...more };
+  return { status, members, unhealthy: [], now: NOW, ...more };
 }
 
 /** "level check who: what", and the remedies. */
@@ -197,7 +197,7 @@ it('without a leader nobody is blamed for following none, and nothing is said to
   const alone = member('r1', {}, { leader: undefined, hasQuorum: false });
   const gone = ['r2', 'r3'].map((name) => member(name, {}, null));
   const status = { ...alone.view!, clusterVersion: 8, autoUpgrade: false, votersWanted: 3 };
-  const lost: ClusterFacts = { status, members: [alone, ...gone], short: undefined, now: NOW };
+  const lost: ClusterFacts = { status, members: [alone, ...gone], unhealthy: undefined, now: NOW };
   const findings = findAll(lost);
   expect(findings.map(({ check, who }) => `${check} ${who}`)).toEqual([
     'quorum ',
@@ -213,23 +213,23 @@ it('a clock is not blamed for what the others took to answer', () => {
   expect(findAll({ ...facts(third), members: [late('r1'), late('r2'), third] })).toEqual([]);
 });
 
-it('a service without anybody is broken, one that is short is a warning', () => {
+it('a service that is down is broken, and a degraded one is a warning', () => {
   const of = (service: string, up: number) => summary({ service, expected: 10, up });
-  const { lines } = found(member('r3'), { short: [of('web', 1), of('api', 0)] });
+  const { lines } = found(member('r3'), { unhealthy: [of('web', 1), of('api', 0)] });
   expect(lines).toMatchInlineSnapshot(`
     [
-      "broken services api: 0 of 10 UP",
-      "warning services web: 1 of 10 UP",
+      "broken services api: down, no instance is UP (0 of 10 UP)",
+      "warning services web: degraded, fewer than half of the instances are UP (1 of 10 UP)",
     ]
   `);
 });
 
 it('a service with suspects is named, and what to do about them', () => {
   const web = summary({ service: 'web', expected: 0, up: 6, suspect: 4 });
-  const { lines, remedies } = found(member('r3'), { short: [web] });
+  const { lines, remedies } = found(member('r3'), { unhealthy: [web] });
   expect(lines).toMatchInlineSnapshot(`
     [
-      "warning services web: 6 UP, 4 SUSPECT",
+      "warning services web: degraded, suspects are served (6 UP, 4 SUSPECT)",
     ]
   `);
   expect(remedies[0]).toContain('rollcall deregister web --suspects');

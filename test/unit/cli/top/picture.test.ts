@@ -11,7 +11,7 @@ function facts(view: object | undefined, more: Partial<TopFacts> = {}): TopFacts
   return {
     standing: { name: 'r1', ...shown } as unknown as MemberStatusView,
     members: [{ member, view: view && shown } as unknown as MemberView],
-    ...{ short: [], shortAt: NOW, events: [], now: NOW },
+    ...{ unhealthy: [], unhealthyAt: NOW, events: [], now: NOW },
     callers: { current: 3, behind: 1, stale: 0 },
     ...more,
   };
@@ -36,12 +36,12 @@ test('requests and processor time are those since the last picture', () => {
 });
 
 test('without a quorum nothing is said of services', () => {
-  const lines = pictureOf(facts({ hasQuorum: false }, { short: undefined }), undefined);
+  const lines = pictureOf(facts({ hasQuorum: false }, { unhealthy: undefined }), undefined);
   expect(lines[0]).toMatchInlineSnapshot(
     `"no quorum; no writes: 1 of 1 voters answers, and they have no leader   14:05:31"`,
   );
-  expect(lines.find((line) => line.startsWith('short'))).toMatchInlineSnapshot(
-    `"short    not known now"`,
+  expect(lines.find((line) => line.startsWith('services'))).toMatchInlineSnapshot(
+    `"services not known now"`,
   );
 });
 

@@ -1,0 +1,70 @@
+/**
+ * The recent calls to each service, summed over the cluster. A caller reports to one member, and
+ * members exchange their counts in their status messages, so reading a sum needs no request.
+ */
+import type { CallWindow } from '../../roll/service-health.js';
+import { CALL_COUNTS_SHARED_MAX } from '../../types/limits.js';
+import type { CallCount } from '../../types/peer.js';
+import type { Clock } from '../../types/ports.js';
+import type { Peers } from '../peers.js';
+import type { Calls } from './calls.js';
+
+interface CallCountsDeps {
+  readonly calls: Pick<Calls, 'recent' | 'recentServices'>;
+  readonly peers: Pick<Peers, 'statuses' | 'isReachable'>;
+  readonly clock: Clock;
+}
+
+export class ClusterCallCounts {
+  readonly #deps: CallCountsDeps;
+  readonly #indexes = new WeakMap<readonly CallCount[], ReadonlyMap<string, CallCount>>();
+  #shared: readonly CallCount[] = [];
+
+  constructor(deps: CallCountsDeps) {
+    this.#deps = deps;
+  }
+
+  /** This member's counts for its status message, as of the last `refresh`. */
+  get shared(): readonly CallCount[] {
+    return this.#shared;
+  }
+
+  /**
+   * If not all services fit, those with the most failures in the whole cluster are kept: without
+   * this member's successful calls, the others would overestimate their error rate.
+   */
+  refresh(): void {
+    const { calls } = this.#deps;
+    const services = calls.recentServices();
+    const ranked = services.map((service) => ({ service, failures: this.of(service).failures }));
+    this.#shared = ranked
+      .sort((a, b) => b.failures - a.failures)
+      .slice(0, CALL_COUNTS_SHARED_MAX)
+      .map(({ service }) => {
+        const { requests, failures } = calls.recent(service);
+        return { service, requests, failures };
+      });
+  }
+
+  /** `service` is a full name. The counts of an unreachable member are left out: they never age. */
+  of(service: string): CallWindow {
+    const { calls, peers, clock } = this.#deps;
+    let { requests, failures, windowMs } = calls.recent(service);
+    for (const [id, { status }] of peers.statuses) {
+      if (!peers.isReachable(id, clock.nowMs())) continue;
+      const count = this.#indexOf(status.callCounts).get(service);
+      requests += count?.requests ?? 0;
+      failures += count?.failures ?? 0;
+    }
+    return { requests, failures, windowMs };
+  }
+
+  #indexOf(counts: readonly CallCount[]): ReadonlyMap<string, CallCount> {
+    let index = this.#indexes.get(counts);
+    if (index === undefined) {
+      index = new Map(counts.map((count) => [count.service, count]));
+      this.#indexes.set(counts, index);
+    }
+    return index;
+  }
+}

@@ -1,0 +1,89 @@
+/** Goal: the UI, the CLI and the metrics of every member agree on which services are unhealthy. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import type { NowView, ServicesView } from '../../../src/types/views.js';
+import { TestCluster } from '../../support/cluster.js';
+import { PATIENCE_MS } from '../../support/patience.js';
+import { Processes } from '../../support/processes.js';
+
+const UNHEALTHY = [
+  'dead down none_up',
+  'failing degraded calls_failing',
+  'short degraded below_expected',
+];
+const SERIES = /^rollcall_service_health\{service="(.+)",status="(.+)",reason="(.+)"\} 1$/gm;
+
+interface Row {
+  readonly health: string;
+  readonly reason: string;
+}
+
+const line = (service: string, { health, reason }: Row) => `${service} ${health} ${reason}`;
+
+async function reportCalls(endpoint: string, service: string, ok: number, failed: number) {
+  const caller = connect(endpoint, { tls: false, learnMembers: false });
+  const discovery = await caller.discover(service).ready();
+  for (let i = 0; i < ok; i++) discovery.acquire().report('ok', 1);
+  // All are acquired first, because the failures eject the instance.
+  const calls = Array.from({ length: failed }, () => discovery.acquire());
+  for (const call of calls) call.report('error', 1);
+  // Closing sends the report.
+  await caller.close();
+}
+
+async function createServices({ endpoints }: TestCluster): Promise<void> {
+  const client = connect(endpoints);
+  onTestFinished(() => client.close());
+  let port = 8000;
+  const register = (service: string, state: 'UP' | 'DOWN' = 'UP') =>
+    client.register(service, { address: '127.0.0.1', port: ++port }, { id: `i${port}`, state });
+  await register('dead', 'DOWN');
+  await register('failing');
+  await register('fine');
+  for (let i = 0; i < 5; i++) await register('short');
+  await client.admin.setService('short', { fields: { expected: '6' } });
+  await client.admin.setService('unused', { minimumHealthy: 50 });
+  // Each member alone would draw the wrong conclusion about one of the two.
+  await reportCalls(endpoints[0]!, 'failing', 70, 0);
+  await reportCalls(endpoints[1]!, 'failing', 0, 30);
+  await reportCalls(endpoints[1]!, 'fine', 2_000, 0);
+  await reportCalls(endpoints[0]!, 'fine', 40, 20);
+}
+
+test('services at 0 UP, at 30 % errors and at 5 of 6 are unhealthy in the UI, the CLI and the metrics', async () => {
+  const cluster = await TestCluster.start();
+  const processes = new Processes();
+  onTestFinished(() => processes.stopAll());
+  processes.endpoints = cluster.endpoints;
+  await createServices(cluster);
+
+  for (const { httpAddress } of cluster.members)
+    await vi.waitFor(async () => {
+      const get = (path: string) => fetch(`http://${httpAddress}/${path}`);
+      const metrics = await (await get('metrics')).text();
+      expect([...metrics.matchAll(SERIES)].map((match) => match.slice(1).join(' '))).toEqual([
+        ...UNHEALTHY,
+        'fine healthy ok',
+        'unused healthy idle',
+      ]);
+      const { rows } = (await (
+        await get('ui/views/services?problems=true')
+      ).json()) as ServicesView;
+      expect(rows.map((row) => line(row.name, row))).toEqual(UNHEALTHY);
+      const { problems } = (await (await get('ui/views/now')).json()) as NowView;
+      expect(problems.map(({ word }) => word)).toEqual(['NOBODY UP', 'FAILING', 'SHORT']);
+    }, PATIENCE_MS);
+
+  const { unhealthy } = JSON.parse((await processes.run('status', '-o', 'json')).out);
+  expect(unhealthy.map((row: Row & { service: string }) => line(row.service, row))).toEqual(
+    UNHEALTHY,
+  );
+  const { out } = await processes.run('status');
+  expect(out.split('\n').filter((one) => / is (down|degraded)/.test(one))).toMatchInlineSnapshot(`
+    [
+      "unhealthy   dead is down, no instance is UP (0 UP, 1 DOWN)",
+      "            failing is degraded, 30 % of the calls fail (1 UP)",
+      "            short is degraded, fewer instances are UP than expected (5 of 6 UP)",
+    ]
+  `);
+}, 90_000);

@@ -1,0 +1,41 @@
+/** Goal: every member knows the error rate of a service in the whole cluster, in bounded space. */
+import { expect, test } from 'vitest';
+import { ClusterCallCounts } from '../../../src/server/clients/call-counts.js';
+import { asMemberId } from '../../../src/types/ids.js';
+import { CALL_COUNTS_SHARED_MAX } from '../../../src/types/limits.js';
+import type { CallCount, MemberStatus } from '../../../src/types/peer.js';
+
+const PEER = asMemberId('00000000000000bb');
+
+/** Each of `services` has had 100 successful calls at this member. */
+function countsWith(services: string[], callCounts: CallCount[], isReachable = true) {
+  return new ClusterCallCounts({
+    calls: {
+      recentServices: () => services,
+      recent: () => ({ requests: 100, failures: 0, windowMs: 60_000 }),
+    },
+    peers: {
+      statuses: new Map([[PEER, { status: { callCounts } as unknown as MemberStatus, atMs: 0 }]]),
+      isReachable: () => isReachable,
+    },
+    clock: { nowMs: () => 0, wallMs: () => 0 },
+  });
+}
+
+const FAILING = [{ service: 'web', requests: 50, failures: 20 }];
+
+test('the counts of another member are added only while it is reachable', () => {
+  expect(countsWith(['web'], FAILING).of('web')).toMatchObject({ requests: 150, failures: 20 });
+  expect(countsWith(['web'], FAILING, false).of('web')).toMatchObject({
+    requests: 100,
+    failures: 0,
+  });
+});
+
+test('with too many services, a member still shares its own counts of one that fails elsewhere', () => {
+  const others = Array.from({ length: CALL_COUNTS_SHARED_MAX }, (_, i) => `s${i}`);
+  const counts = countsWith([...others, 'web'], FAILING);
+  counts.refresh();
+  expect(counts.shared).toHaveLength(CALL_COUNTS_SHARED_MAX);
+  expect(counts.shared).toContainEqual({ service: 'web', requests: 100, failures: 0 });
+});
