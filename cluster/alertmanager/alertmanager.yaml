@@ -37,7 +37,7 @@ inhibit_rules:
     target_matchers: [alertname =~ "Rollcall.+", severity =~ "ticket|info"]
     equal: [cluster]
   - source_matchers: [alertname = RollcallServiceGone]
-    target_matchers: [alertname = RollcallServiceShort]
+    target_matchers: [alertname =~ "RollcallService(Short|Suspect)"]
     equal: [cluster, service]
 
 receivers:

@@ -16,6 +16,13 @@ groups:
         expr: rollcall_failures_survived{job="rollcall"} < 0 and on (cluster) rollcall:failures_survived >= 0
       - record: rollcall:members_missing
         expr: min by (cluster) (rollcall_members_missing{job="rollcall"} unless rollcall:cut_off)
+      # The health that the members evaluated, as the UI and the CLI show it. The service alerts only
+      # add how long a reason must last. docs/metrics.md lists the reasons.
+      - record: rollcall:service_health
+        expr: |
+          max by (cluster, service, status, reason) (
+            rollcall_service_health{job="rollcall"} unless ignoring (service, status, reason) rollcall:cut_off
+          )
       - record: rollcall:service_expected
         expr: |
           max by (cluster, service) (
@@ -34,7 +41,7 @@ groups:
           rollcall:service_listed
           or 0 * rollcall:service_up_lately
           or 0 * rollcall:service_expected
-      # Instances that fell silent with too many others, and are still on the roll.
+      # Instances that timed out and are served as a last resort.
       - record: rollcall:service_suspect
         expr: |
           max by (cluster, service) (
@@ -116,29 +123,32 @@ groups:
           runbook: docs/runbook.md#rollcallnoquorum
 
       - alert: RollcallServiceGone
-        # Where nobody has said how many there are to be, half of those of the last quarter of an hour.
+        # After a restore, all instances are suspects for a minute, so that reason must last for two.
+        # Members keep 50 departures per service, so they cannot tell whether a larger loss is most of it.
         expr: |
-          rollcall:service_up < 0.5 * rollcall:service_expected
-          or
-          (rollcall:service_up < 0.5 * rollcall:service_up_lately unless rollcall:service_expected)
-          and (rollcall:service_lost >= 3 or rollcall:service_suspect >= 3)
+          max by (cluster, service) (
+            rollcall:service_health{reason=~"none_up|most_missing"}
+            or rollcall:service_health{reason="only_suspects"} and rollcall:service_health offset 1m
+            or rollcall:service_health{reason=~"instances_lost|calls_failing"} and on (cluster, service) (
+              rollcall:service_lost > 50 and rollcall:service_up < 0.5 * rollcall:service_up_lately
+            )
+          )
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: "More than half of {{ $labels.service }} is gone: {{ $value }} left"
-          description: Most instances of {{ $labels.service }} have left the roll, and did not come back for a minute.
-          hurts_users: "Yes: {{ $value }} carry the load of all."
+          summary: "More than half of {{ $labels.service }} is gone"
+          description: For a minute, fewer than half of the instances of {{ $labels.service }} have been UP, or none.
+          hurts_users: "Yes: the remaining instances, if any, carry the whole load."
           act_now: "Yes: find out what the lost ones have in common, and bring it back."
           first_step: "`rollcall events --since 15m` shows who left together, and what they share."
           runbook: docs/runbook.md#rollcallservicegone
 
       - alert: RollcallServiceFails
-        # With fewer calls, three failures would wake somebody.
-        expr: rollcall:service_failing > 0.05 and rollcall:service_calls >= 0.5
+        expr: max by (cluster, service) (rollcall:service_health{reason="calls_failing"})
         for: 5m
         labels: { severity: page }
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the calls to {{ $labels.service }} fail"
+          summary: "More than 5 % of the calls to {{ $labels.service }} fail"
           description: Its callers have seen more than one call in twenty fail for five minutes.
           hurts_users: "Yes: what fails is called for somebody."
           act_now: "Yes: callers avoid what fails alone, so this is more than one bad instance."
@@ -163,28 +173,28 @@ groups:
 
       - alert: RollcallServiceSuspect
         # After a restore all are suspects for a minute.
-        expr: rollcall:service_suspect > 0
+        expr: max by (cluster, service) (rollcall:service_health{reason=~"suspects|only_suspects"})
         for: 2m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $value }} instances of {{ $labels.service }} fell silent at once"
+          summary: "Suspects of {{ $labels.service }} are being served"
           description: >-
-            Too many for a chance. They stay on the roll as suspects, which callers use last, until they or others come, or for
-            a quarter of an hour.
-          hurts_users: "Soon: the others carry their load."
-          act_now: "No: whoever lives and is reached is still called. If they are gone for good, say so."
+            Instances timed out, and are still served because the service has no healthy instance, or fewer than its
+            `--minimum-healthy`. They are removed after the suspect timeout, five minutes by default.
+          hurts_users: "Soon: calls to a suspect fail if it is dead, and it is removed even if it is alive."
+          act_now: "No: suspects that callers can reach still work. RollcallServiceGone pages if most instances are affected."
           first_step: "`rollcall events --since 15m` shows what they share."
           runbook: docs/runbook.md#rollcallservicesuspect
 
       - alert: RollcallServiceShort
-        expr: rollcall:service_up < rollcall:service_expected
+        expr: max by (cluster, service) (rollcall:service_health{reason=~"below_expected|not_ready"})
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.service }} has {{ $value }} instances, fewer than expected"
-          description: Some instances of {{ $labels.service }} have been missing for ten minutes.
+          summary: "{{ $labels.service }} has too few instances UP"
+          description: For ten minutes, {{ $labels.service }} has had fewer instances UP than expected, or only starting and draining ones.
           hurts_users: "Soon: the others carry their load."
-          act_now: "No: at least half are there."
+          act_now: "No: at least half are UP, or the instances were drained or are still starting."
           first_step: "`rollcall why {{ $labels.service }}` says who left, when and why."
           runbook: docs/runbook.md#rollcallserviceshort
 

@@ -8,6 +8,7 @@ tests:
   - name: a healthy cluster with a full service is quiet, and the watchdog is heard
     interval: 15s
     input_series:
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="healthy", reason="ok"}', values: '1x120' }
       - { series: 'up{job="rollcall", instance="r1"}', values: '1x120' }
       - { series: 'up{job="rollcall", instance="r2"}', values: '1x120' }
       - { series: 'rollcall_failures_survived{job="rollcall", instance="r1"}', values: '1x120' }
@@ -59,25 +60,27 @@ tests:
       - { series: 'rollcall_failures_survived{job="rollcall", instance="r2"}', values: '-1x120' }
     promql_expr_test: [*quiet]
 
-  - name: RollcallServiceGone fires when fewer than half of those expected are left, and RollcallServiceShort after ten minutes
+  - name: RollcallServiceGone fires when most instances are missing, and keeps firing when the last one goes
     interval: 15s
     input_series:
-      - { series: 'rollcall_service_expected_instances{job="rollcall", instance="r1", service="web"}', values: '10x120' }
-      - { series: 'rollcall_instances{job="rollcall", instance="r1", service="web", state="UP"}', values: '10x3 1x40 10x20' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="most_missing"}', values: '_x4 1x15 stale' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="down", reason="none_up"}', values: '_x20 1x24 stale' }
     promql_expr_test:
+      - { eval_time: 90s, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
       - eval_time: 3m
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
         exp_samples:
           - { labels: 'ALERTS{alertname="RollcallServiceGone", alertstate="firing", service="web", severity="page"}', value: 1 }
-      - eval_time: 11m
-        expr: ALERTS{alertstate="firing", alertname="RollcallServiceShort"}
+      - eval_time: 5m15s
+        expr: ALERTS{alertstate="firing", severity!="watchdog"}
         exp_samples:
-          - { labels: 'ALERTS{alertname="RollcallServiceShort", alertstate="firing", service="web", severity="ticket"}', value: 1 }
-      - { eval_time: 13m, expr: 'ALERTS{severity!="watchdog"}' }
+          - { labels: 'ALERTS{alertname="RollcallServiceGone", alertstate="firing", service="web", severity="page"}', value: 1 }
+      - { eval_time: 13m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
 
   - name: RollcallServiceGone fires for a service that vanished whole, though nobody said how many there are to be
     interval: 15s
     input_series:
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="down", reason="none_up"}', values: '_x21 1x40' }
       - { series: 'rollcall_instances{job="rollcall", instance="r1", service="web", state="UP"}', values: '200x20 stale' }
       - { series: 'rollcall_departures_total{job="rollcall", instance="r1", service="web", reason="expired"}', values: '_x20 200x40' }
     promql_expr_test:
@@ -86,33 +89,44 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="RollcallServiceGone", alertstate="firing", service="web", severity="page"}', value: 1 }
 
-  - name: RollcallServiceGone fires for a service of which most are suspects, and RollcallServiceSuspect until they are back
+  - name: RollcallServiceGone and RollcallServiceSuspect fire while a service has only suspects
     interval: 15s
     input_series:
-      - { series: 'rollcall_instances{job="rollcall", instance="r1", service="web", state="UP"}', values: '200x20 50x20 200x20' }
-      - { series: 'rollcall_instances{job="rollcall", instance="r1", service="web", state="SUSPECT"}', values: '_x20 150x20 stale' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="down", reason="only_suspects"}', values: '_x20 1x20 stale' }
     promql_expr_test:
       - eval_time: 8m
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
         exp_samples:
           - { labels: 'ALERTS{alertname="RollcallServiceGone", alertstate="firing", service="web", severity="page"}', value: 1 }
           - { labels: 'ALERTS{alertname="RollcallServiceSuspect", alertstate="firing", service="web", severity="ticket"}', value: 1 }
-      - { eval_time: 13m, expr: 'ALERTS{severity!="watchdog"}' }
+      - { eval_time: 13m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
+
+  - name: RollcallServiceSuspect fires alone while suspects are served beside healthy instances
+    interval: 15s
+    input_series:
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="suspects"}', values: '1x20' }
+    promql_expr_test:
+      - eval_time: 3m
+        expr: ALERTS{alertstate="firing", severity!="watchdog"}
+        exp_samples:
+          - { labels: 'ALERTS{alertname="RollcallServiceSuspect", alertstate="firing", service="web", severity="ticket"}', value: 1 }
 
   - name: RollcallServiceSuspect leaves the minute after a restore alone
     interval: 15s
     input_series:
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="down", reason="only_suspects"}', values: '1x5 stale' }
       - { series: 'rollcall_instances{job="rollcall", instance="r1", service="web", state="SUSPECT"}', values: '9x5 stale' }
     promql_expr_test:
       - { eval_time: 2m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
 
-  - name: RollcallServiceGone fires right after a rolling restart, with which members begin to count anew
+  - name: RollcallServiceGone fires when more are lost than members keep records of, right after a rolling restart, with which members begin to count anew
     interval: 15s
     input_series:
-      - { series: 'rollcall_instances{job="rollcall", instance="r1", service="web", state="UP"}', values: '200x84 stale' }
-      - { series: 'rollcall_instances{job="rollcall", instance="r2", service="web", state="UP"}', values: '200x84 stale' }
-      - { series: 'rollcall_departures_total{job="rollcall", instance="r1", service="web", reason="expired"}', values: '500x80 0x4 200x40' }
-      - { series: 'rollcall_departures_total{job="rollcall", instance="r2", service="web", reason="expired"}', values: '500x81 0x3 200x40' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="instances_lost"}', values: '_x85 1x40' }
+      - { series: 'rollcall_instances{job="rollcall", instance="r1", service="web", state="UP"}', values: '200x84 60x40' }
+      - { series: 'rollcall_instances{job="rollcall", instance="r2", service="web", state="UP"}', values: '200x84 60x40' }
+      - { series: 'rollcall_departures_total{job="rollcall", instance="r1", service="web", reason="expired"}', values: '500x80 0x4 140x40' }
+      - { series: 'rollcall_departures_total{job="rollcall", instance="r2", service="web", reason="expired"}', values: '500x81 0x3 140x40' }
     promql_expr_test:
       - { eval_time: 21m, expr: 'ALERTS{severity!="watchdog"}' }
       - eval_time: 23m
@@ -123,6 +137,8 @@ tests:
   - name: RollcallServiceGone fires though a member that is cut off still shows the service
     interval: 15s
     input_series:
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="most_missing"}', values: '_x25 1x35' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r2", service="web", status="healthy", reason="ok"}', values: '1x60' }
       - { series: 'rollcall_failures_survived{job="rollcall", instance="r1"}', values: '1x20 0x40' }
       - { series: 'rollcall_failures_survived{job="rollcall", instance="r2"}', values: '1x20 -1x40' }
       - { series: 'rollcall_service_expected_instances{job="rollcall", instance="r1", service="web"}', values: '10x60' }
@@ -146,42 +162,54 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="RollcallNoQuorum", alertstate="firing", severity="page"}', value: 1 }
 
-  - name: RollcallServiceGone leaves a service alone that was made smaller on purpose
+  - name: no alert fires for a service that was scaled down or to zero, lost a few instances, or has one DOWN
     interval: 15s
     input_series:
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="batch", status="down", reason="empty"}', values: '1x60 stale' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="unused", status="healthy", reason="idle"}', values: '1x120' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="api", status="degraded", reason="instances_down"}', values: '1x120' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="instances_lost"}', values: '_x21 1x60 stale' }
       - { series: 'rollcall_instances{job="rollcall", instance="r1", service="web", state="UP"}', values: '20x20 4x100' }
-      - { series: 'rollcall_departures_total{job="rollcall", instance="r1", service="web", reason="closed"}', values: '0x20 16x100' }
+      - { series: 'rollcall_departures_total{job="rollcall", instance="r1", service="web", reason="closed"}', values: '0x20 15x100' }
+      - { series: 'rollcall_departures_total{job="rollcall", instance="r1", service="web", reason="expired"}', values: '0x20 1x100' }
     promql_expr_test:
-      - { eval_time: 7m, expr: 'ALERTS{severity!="watchdog"}' }
+      - { eval_time: 7m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
+      - { eval_time: 14m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
+      - { eval_time: 25m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
 
-  - name: RollcallServiceFails fires when one call in ten fails for five minutes, whichever member is told, and ends with that
+  - name: no alert fires for the outdated health that a member reports while it is cut off
     interval: 15s
     input_series:
-      - { series: 'rollcall_service_calls_total{job="rollcall", instance="r1", service="web", result="ok"}', values: '0+90x60 5400+100x40' }
-      - { series: 'rollcall_service_calls_total{job="rollcall", instance="r1", service="web", result="error"}', values: '0x60 0x40' }
-      - { series: 'rollcall_service_calls_total{job="rollcall", instance="r2", service="web", result="ok"}', values: '0+80x60 4800+100x40' }
-      - { series: 'rollcall_service_calls_total{job="rollcall", instance="r2", service="web", result="error"}', values: '0+20x60 1200x40' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="healthy", reason="ok"}', values: '1x60' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r2", service="web", status="down", reason="none_up"}', values: '1x60' }
+      - { series: 'rollcall_failures_survived{job="rollcall", instance="r1"}', values: '1x60' }
+      - { series: 'rollcall_failures_survived{job="rollcall", instance="r2"}', values: '-1x60' }
+    promql_expr_test:
+      - { eval_time: 8m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
+
+  - name: RollcallServiceFails fires once when calls have been failing for five minutes, and resolves afterwards
+    interval: 15s
+    input_series:
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="calls_failing"}', values: '1x60 stale' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r2", service="web", status="degraded", reason="calls_failing"}', values: '1x60 stale' }
     promql_expr_test:
       - { eval_time: 4m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
       - eval_time: 8m
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
         exp_samples:
           - { labels: 'ALERTS{alertname="RollcallServiceFails", alertstate="firing", service="web", severity="page"}', value: 1 }
-      - { eval_time: 20m, expr: 'ALERTS{severity!="watchdog"}' }
+      - { eval_time: 20m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
 
-  - name: RollcallServiceFails leaves a service alone that is hardly called, one that fails now and then, and one that failed for a moment
+  - name: no alert fires for calls that fail for three minutes, or for instances that start or drain during a deploy
     interval: 15s
     input_series:
-      - { series: 'rollcall_service_calls_total{job="rollcall", instance="r1", service="rare", result="ok"}', values: '0+3x100' }
-      - { series: 'rollcall_service_calls_total{job="rollcall", instance="r1", service="rare", result="error"}', values: '0+3x100' }
-      - { series: 'rollcall_service_calls_total{job="rollcall", instance="r1", service="web", result="ok"}', values: '0+960x100' }
-      - { series: 'rollcall_service_calls_total{job="rollcall", instance="r1", service="web", result="error"}', values: '0+40x100' }
-      - { series: 'rollcall_service_calls_total{job="rollcall", instance="r1", service="brief", result="ok"}', values: '0+100x100' }
-      - { series: 'rollcall_service_calls_total{job="rollcall", instance="r1", service="brief", result="error"}', values: '0x30 100+100x4 500x65' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="calls_failing"}', values: '1x12 stale' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="api", status="degraded", reason="below_expected"}', values: '1x30 stale' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="single", status="down", reason="not_ready"}', values: '1x30 stale' }
     promql_expr_test:
-      - { eval_time: 10m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
+      - { eval_time: 3m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
+      - { eval_time: 7m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
       - { eval_time: 13m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
-      - { eval_time: 24m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
 
   - name: RollcallServiceSlow fires when calls take thrice as long as usual and over a second, and leaves alone what always does
     interval: 1m
@@ -208,6 +236,7 @@ tests:
   - name: RollcallServiceShort fires when one of ten has been missing for ten minutes
     interval: 15s
     input_series:
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="below_expected"}', values: '1x120' }
       - { series: 'rollcall_service_expected_instances{job="rollcall", instance="r1", service="web"}', values: '10x120' }
       - { series: 'rollcall_instances{job="rollcall", instance="r1", service="web", state="UP"}', values: '9x120' }
     promql_expr_test:

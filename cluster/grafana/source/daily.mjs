@@ -41,10 +41,13 @@ export const DAILY = {
       levels: thresholds(['green'], ['orange', 0.8], ['red', 1]),
     }),
     graph({
-      title: '1. Services below what is expected',
-      says: 'Instances that are missing. `rollcall services set web --expect 10` says how many there are to be.',
+      title: '1. Services that are degraded or down',
+      says: 'With the reason, as `rollcall status` and the web UI show it.',
       queries: [
-        ['rollcall:service_expected{cluster=~"$cluster"} - rollcall:service_up > 0', '{{service}}'],
+        [
+          'rollcall:service_health{cluster=~"$cluster", status!="healthy"}',
+          '{{service}} {{status}}: {{reason}}',
+        ],
       ],
       stacked: true,
     }),
@@ -55,7 +58,7 @@ export const DAILY = {
     }),
     departures({
       title: '2. Who left, and why',
-      says: 'closed: by themselves. disconnected, expired: without a word. SUSPECT: silent with many others, and still listed. `rollcall why web` names them.',
+      says: 'closed: by themselves. disconnected, expired: without a word. SUSPECT: timed out, and served as a last resort. `rollcall why web` names them.',
     }),
     graph({
       title: '3. Losses of members that are survived',

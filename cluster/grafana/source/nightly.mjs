@@ -98,7 +98,7 @@ export const NIGHTLY = {
     heading('4. What do the lost instances have in common?'),
     departures({
       title: 'Who left, by service and reason',
-      says: 'SUSPECT: many fell silent at once, mostly because of a network, a zone or a machine. closed in the mass: somebody stopped them.',
+      says: 'SUSPECT: timed out, and served because too few instances are healthy; look at the network, the zone or the machine. closed in the mass: somebody stopped them.',
     }),
     text({ title: 'What they share', markdown: TOGETHER }),
     heading('5. What is the safe next step, and its way back?'),

@@ -6,8 +6,8 @@ const LEFT = 'rollcall_departures_total{cluster=~"$cluster"}';
 const FIRST = `(${LEFT} unless ${LEFT} offset $__rate_interval)`;
 
 /**
- * Members count the same departures: the highest count is taken, not the sum. When too many fall silent at once nobody departs for
- * a quarter of an hour: they are suspects.
+ * Members count the same departures: the highest count is taken, not the sum. The suspects that
+ * are being served are shown beside them.
  */
 export const departures = (panel) =>
   graph({

@@ -56,7 +56,7 @@ async function restartMembers(cluster: TestCluster, recording: Recording): Promi
   }
 }
 
-/** So many of a service that are lost at once stay on the roll, as suspects. */
+/** Suspects do not count. */
 const countPresent = (instances: readonly Instance[]): number =>
   instances.filter(({ suspect }) => suspect !== true).length;
 
@@ -84,6 +84,7 @@ test('no alarm fires in 45 busy minutes with rolling restarts, and one does when
   const recording = new Recording([targetOf('busy', cluster)]);
   const client = clientOf(cluster);
   await client.admin.setService('web', { fields: { expected: String(WEB) } });
+  await client.admin.setService('scaled-to-zero', { minimumHealthy: 50 });
   const ids = Array.from({ length: WEB }, (_, i) => `web-${i}`);
   const web = await Promise.all(ids.map((id) => register(client, 'web', id)));
   const hosts = new Map<string, ChildProcess>();
@@ -113,5 +114,6 @@ test('no alarm fires in 45 busy minutes with rolling restarts, and one does when
   const isGone = async () => countPresent((await client.instances('api')).instances) === 3;
   await until(isGone, 'six have gone', 60_000);
   await recording.minutes(3);
-  expect(recording.fired()).toEqual(['busy: RollcallServiceGone', 'busy: RollcallServiceSuspect']);
+  // Three instances are healthy, so no suspect is served.
+  expect(recording.fired()).toEqual(['busy: RollcallServiceGone']);
 }, 900_000);
