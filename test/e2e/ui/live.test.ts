@@ -53,7 +53,7 @@ test('who has lost a server reads it first, since when, and why', async () => {
   await page.getByRole('link', { name: /^Instances/ }).click();
   expect(await page.locator('tr.gone').innerText()).toContain('lost-81');
   await page.getByRole('link', { name: 'Services', exact: true }).first().click();
-  await page.locator('tr.broken', { hasText: /2\D+3 UP/ }).waitFor();
+  await page.locator('tr.risk', { hasText: /2\D+3 UP/ }).waitFor();
   // Whoever misses it types its name.
   await page.getByLabel(/^Find a service/).fill('lost-81');
   await page.locator('.left li', { hasText: 'Its connection closed' }).waitFor();
