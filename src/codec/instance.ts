@@ -70,7 +70,7 @@ export function encodeInstance(spec: InstanceSpec): Uint8Array {
     registrationTimeUTC: spec.registeredAt,
     serviceType: 'DYNAMIC',
     uriSpec: { parts: [{ value: instanceUrl(spec), variable: false }] },
-    enabled: isEnabled(spec.state),
+    enabled: spec.state === 'UP',
     ports: spec.ports,
     protocol: spec.protocol,
     basePath: spec.basePath,
@@ -173,10 +173,6 @@ export function instanceUrl(
 ): string {
   const slash = spec.basePath === '' || spec.basePath.startsWith('/') ? '' : '/';
   return `${spec.protocol}://${formatHostPort(spec.address, spec.port)}${slash}${spec.basePath}`;
-}
-
-function isEnabled(state: InstanceState): boolean {
-  return state === 'STARTING' || state === 'UP';
 }
 
 /** What a node of that name says of its server; undefined: it holds no instance. */

@@ -81,7 +81,7 @@ describe('an instance', () => {
   });
 
   it.each([
-    ['STARTING', true],
+    ['STARTING', false],
     ['UP', true],
     ['DRAINING', false],
     ['DOWN', false],
