@@ -22,7 +22,11 @@ const RESTORED_UNTIL_PERCENT = 50;
 const CACHED_FILTERS_MAX = 64;
 
 /** The fields of an instance that routing reads. */
-export type Routable = Pick<Instance, 'state' | 'weight' | 'tags' | 'suspect' | 'restored'>;
+export interface Routable
+  extends Pick<Instance, 'state' | 'weight' | 'tags' | 'suspect' | 'restored'> {
+  /** How many equivalent instances it stands for; default 1. Only with `maxWeight: 'none'`. */
+  readonly multiplicity?: number;
+}
 
 export interface Route<T> {
   /**
@@ -74,7 +78,11 @@ function availableInstances<T extends Routable>(instances: readonly T[]): readon
   if (instances.every(isHealthy)) return instances;
   const up = instances.filter(isRoutable);
   const current = up.filter(({ restored }) => restored !== true);
-  return current.length * PERCENT >= RESTORED_UNTIL_PERCENT * up.length ? current : up;
+  return countOf(current) * PERCENT >= RESTORED_UNTIL_PERCENT * countOf(up) ? current : up;
+}
+
+function countOf(instances: readonly Routable[]): number {
+  return instances.reduce((sum, { multiplicity = 1 }) => sum + multiplicity, 0);
 }
 
 function withoutZeroWeights<T extends Routable>(instances: readonly T[]): readonly T[] {
@@ -153,8 +161,8 @@ export function effectiveEndpoints<T extends Routable>(
 
 type Sides<T> = NonNullable<Route<T>['sides']>;
 
-function unweightedIdleSide(sides: Sides<unknown>, { weight }: Split): Side | undefined {
-  const fraction = sides.new.length / (sides.old.length + sides.new.length);
+function unweightedIdleSide(sides: Sides<Routable>, { weight }: Split): Side | undefined {
+  const fraction = countOf(sides.new) / (countOf(sides.old) + countOf(sides.new));
   return weight / PERCENT >= fraction ? undefined : 'new';
 }
 
