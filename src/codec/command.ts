@@ -45,6 +45,9 @@ import { readOperation, readTransact, writeOperation, writeTransact } from './op
 
 /** Beside the number of the kind: the envelope ends with a namespace. */
 const IN_NAMESPACE = 0x80;
+/** In the same byte: `Envelope.hidesSuspects`. */
+const HIDES_SUSPECTS = 0x40;
+const KIND_MASK = 0x3f;
 
 /** Appends one entry: the envelope, then a body that `encodeBody` made. `version`: the cluster's at this time. */
 export function encodeCommand(
@@ -61,7 +64,7 @@ export function encodeCommand(
 /** The cluster version that one must know to read the entry at `start`. A kind that this build lacks is of a newer one. */
 export function versionNeeded(bytes: Uint8Array, start = 0): number {
   const version = bytes[start] ?? FIRST_VERSION;
-  const isKnown = ((bytes[start + 1] ?? 0) & ~IN_NAMESPACE) < COMMAND_KINDS.length;
+  const isKnown = ((bytes[start + 1] ?? 0) & KIND_MASK) < COMMAND_KINDS.length;
   return isKnown ? version : Math.max(version, KNOWN_VERSION + 1);
 }
 
@@ -71,8 +74,9 @@ export function versionRaised(body: CommandBody, version: number): number {
 }
 
 function writeEnvelope(writer: ByteWriter, envelope: Envelope): void {
-  const { origin, identities, namespace } = envelope;
-  writer.u8(COMMAND_KINDS.indexOf(envelope.kind) | (namespace === undefined ? 0 : IN_NAMESPACE));
+  const { origin, identities, namespace, hidesSuspects } = envelope;
+  const flags = (namespace === undefined ? 0 : IN_NAMESPACE) | (hidesSuspects ? HIDES_SUSPECTS : 0);
+  writer.u8(COMMAND_KINDS.indexOf(envelope.kind) | flags);
   writeMemberId(origin.member, writer);
   writer.varint(origin.boot);
   writer.varint(origin.number);
@@ -123,14 +127,18 @@ export function peekEnvelope(bytes: Uint8Array): Envelope | undefined {
 function readEnvelope(reader: ByteReader): Envelope {
   if (reader.u8() === 0) reader.fail('written under no version');
   const kindByte = reader.u8();
-  const kind = COMMAND_KINDS[kindByte & ~IN_NAMESPACE] ?? reader.fail('unknown kind of command');
+  const kind = COMMAND_KINDS[kindByte & KIND_MASK] ?? reader.fail('unknown kind of command');
   const origin = readOrigin(reader);
   const session = asSessionId(reader.varint());
   const epoch = reader.varint();
   const seq = reader.varint();
   const ackedSeq = reader.varint();
   const identities = readIdentities(reader);
-  const envelope = { kind, origin, session, epoch, seq, ackedSeq, identities };
+  // Two literals: a spread would slow down every write of a ZooKeeper client.
+  const envelope: Envelope =
+    (kindByte & HIDES_SUSPECTS) === 0
+      ? { kind, origin, session, epoch, seq, ackedSeq, identities }
+      : { kind, origin, session, epoch, seq, ackedSeq, identities, hidesSuspects: true };
   return kindByte < IN_NAMESPACE ? envelope : { ...envelope, namespace: readNamespace(reader) };
 }
 

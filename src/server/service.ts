@@ -118,6 +118,13 @@ export interface AttachOptions {
   /** It is told where the members are, whenever that has changed. */
   readonly followsMembers?: boolean;
   /**
+   * For ZooKeeper's clients: suspects whose session timed out do not exist in its point reads, ACL
+   * reads, counts and node writes (`tree/hidden.ts`). Its adapter applies `visibleEventType`.
+   */
+  readonly hidesSuspects?: boolean;
+  /** Its watches are the member's own bookkeeping, and do not count as subscribers of a service. */
+  readonly isInternal?: boolean;
+  /**
    * Whose nodes, services and sessions it sees, and no others. Left out or empty: that of its token, or the default one.
    * Whether it may is said with each answer. Validated with `namespaceProblem` by the door.
    */
@@ -237,7 +244,10 @@ export interface WatchEnd {
   readonly watch: number;
 }
 
-/** 'names': children that come and go, without their data, for whoever may list them. */
+/**
+ * 'names': children that come and go as ZooKeeper's clients see it (`visibleEventType`), without
+ * their data, for whoever may list them.
+ */
 export type WatchScope = 'node' | 'children' | 'names' | 'subtree';
 
 export type Request =

@@ -30,6 +30,7 @@ export class NodeEvent implements TreeEvent, ShownNode {
   readonly aclId: number;
   declare readonly override?: Override;
   declare readonly wasVacant?: boolean;
+  declare readonly isHidden?: boolean;
   readonly #childCount: number;
   /** Not the slab, which would keep its holders. */
   readonly #bytes: Uint8Array;
@@ -37,7 +38,7 @@ export class NodeEvent implements TreeEvent, ShownNode {
   readonly #large: Uint8Array | undefined;
 
   constructor(
-    what: Pick<TreeEvent, 'type' | 'cause' | 'wasVacant'>,
+    what: Pick<TreeEvent, 'type' | 'cause' | 'wasVacant' | 'isHidden'>,
     node: ShownNode,
     place: Pick<TreeEvent, 'revision' | 'ordinal'>,
     override?: Override,
@@ -54,6 +55,7 @@ export class NodeEvent implements TreeEvent, ShownNode {
     this.#large = node.large;
     if (override !== undefined) this.override = override;
     if (what.wasVacant) this.wasVacant = true;
+    if (what.isHidden) this.isHidden = true;
   }
 
   /** Made anew for each who asks. */
@@ -83,6 +85,7 @@ export class NodeEvent implements TreeEvent, ShownNode {
 
   /** Whether it has nothing that most events have not. */
   get isPlain(): boolean {
-    return this.#large === undefined && this.override === undefined && !this.wasVacant;
+    if (this.wasVacant || this.isHidden) return false;
+    return this.#large === undefined && this.override === undefined;
   }
 }

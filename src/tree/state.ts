@@ -24,6 +24,7 @@ import { FIRST_VERSION } from '../types/version.js';
 import { type AccessList, AccessTable } from './access.js';
 import { AuditLog } from './audit.js';
 import { DepartureTable } from './departures.js';
+import { HiddenNodes } from './hidden.js';
 import { History, type HistoryOptions } from './history.js';
 import { type NodeRecord, NodeTable } from './nodes.js';
 import { OverrideTable } from './overrides.js';
@@ -82,6 +83,7 @@ export class TreeState {
   readonly audit = new AuditLog(this.tracker);
   readonly past = new PastTable(this.tracker);
   readonly rights = new Rights(this.tracker);
+  readonly hidden: HiddenNodes = new HiddenNodes(this);
   readonly suspects = new SuspectTable(this.tracker);
   /** All but nodes and sessions, by the names of their rows. */
   readonly tables = {

@@ -28,6 +28,7 @@ import { allows, permits, shownAcl } from './access.js';
 import type { AuditRequest } from './audit.js';
 import { isReapable } from './commands/nodes.js';
 import type { RecordedDeparture } from './departures.js';
+import type { HiddenNodes } from './hidden.js';
 import type { HistoryPage } from './history.js';
 import type { OverridesRequest } from './overrides.js';
 import { type ChangesRequest, valueIn } from './past.js';
@@ -129,6 +130,10 @@ export class TreeView {
   constructor(state: TreeState) {
     this.state = state;
     this.members = new ServiceMembers(state);
+  }
+
+  get hidden(): HiddenNodes {
+    return this.state.hidden;
   }
 
   /** The last entry applied or passed over. */

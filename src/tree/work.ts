@@ -135,6 +135,17 @@ export class Work {
     this.#creates = 0;
   }
 
+  /** The node at a path, unless it is hidden from the sender (`hidden.ts`). */
+  find(path: string): NodeRecord | undefined {
+    const node = this.state.nodes.get(path);
+    return this.envelope.hidesSuspects && this.state.hidden.includes(node) ? undefined : node;
+  }
+
+  /** A node's stat as the sender sees it. */
+  visibleStat({ path }: NodeRecord, stat: NodeStat): NodeStat {
+    return this.envelope.hidesSuspects ? this.state.hidden.visibleStat(path, stat) : stat;
+  }
+
   may(permission: number, node: NodeRecord): boolean {
     const { identities } = this.envelope;
     if (allows(node.access, permission, identities)) return true;
@@ -292,8 +303,8 @@ export class Work {
       this.#leave(node, 'takeover', hand);
     }
     const wasVacant = isVacant(node);
-    const isReclaimed = this.state.ownerOf(node)?.keeping === 'loss';
-    if (isReclaimed) this.#noteChildChange(node.parent!);
+    const isReclaimed = this.state.hidden.includes(node);
+    if (isReclaimed) this.#noteChildChange(node.parent!, 'created');
     this.#beforeChange(node);
     this.state.disown(node);
     const { stat } = node;
@@ -313,7 +324,7 @@ export class Work {
     { owner, data }: { readonly owner: SessionId; readonly data: Uint8Array },
     cause: Cause,
   ): void {
-    if (cause === 'loss') this.#noteChildChange(node.parent!);
+    if (cause === 'loss') this.#noteChildChange(node.parent!, 'deleted');
     this.#beforeChange(node);
     this.state.disown(node);
     const { stat } = node;
@@ -344,16 +355,19 @@ export class Work {
     this.state.access.used(node.access, revision);
     const override = this.state.overrides.get(node.path);
     this.dataBytes += node.dataLength;
-    const event = new NodeEvent({ type, cause, wasVacant }, node, place, override);
+    const isHidden = this.state.hidden.includes(node);
+    const event = new NodeEvent({ type, cause, wasVacant, isHidden }, node, place, override);
     // Nearly always the only one, and kept for long: a list that grows takes room for sixteen more.
     if (this.#events === undefined) this.#events = [event];
     else this.#events.push(event);
   }
 
   /** For ZooKeeper's clients, which do not see suspects, a child has come or gone. */
-  #noteChildChange(parent: NodeRecord): void {
+  #noteChildChange(parent: NodeRecord, change: 'created' | 'deleted'): void {
     this.#beforeChange(parent);
     const { stat } = parent;
+    // Their `cversion` is derived from this count, and must not decrease.
+    if (change === 'created') stat.createCount++;
     stat.childrenRevision = this.revision;
     this.state.rewrite(parent, stat);
   }

@@ -349,6 +349,8 @@ export interface Envelope {
   readonly identities: readonly string[];
   /** In which the body's paths and services are. Left out: the default one. */
   readonly namespace?: string;
+  /** For the sender, suspects whose session timed out do not exist (`tree/hidden.ts`). */
+  readonly hidesSuspects?: true;
 }
 
 export interface Command {

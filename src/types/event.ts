@@ -38,8 +38,16 @@ export interface TreeEvent {
   readonly override?: Override;
   /** Of a change below a service: until then the node held no instance. */
   readonly wasVacant?: boolean;
+  /** The node is a suspect whose session timed out, or was one until this event deleted it. */
+  readonly isHidden?: boolean;
   /** Interned id of the node's access list, checked when the event is delivered. */
   readonly aclId: number;
+}
+
+/** What an event is for a client that does not see hidden nodes (`tree/hidden.ts`), if anything. */
+export function visibleEventType({ type, cause, isHidden }: TreeEvent): EventType | undefined {
+  if (isHidden === true) return type === 'changed' && cause === 'loss' ? 'deleted' : undefined;
+  return cause === 'reclaim' ? 'created' : type;
 }
 
 /** All events of one revision. Shared by every subscriber, so what a door encodes it can keep here. */

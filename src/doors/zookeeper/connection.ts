@@ -263,7 +263,8 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
     this.#isHeld = true;
     const identity = new Identity(this.#wire);
     // These clients say who they are once they have a session, so the door opens it for them.
-    const greeter = { identities: [MEMBER_ITSELF, ...identity.names], ordered: true };
+    const identities = [MEMBER_ITSELF, ...identity.names];
+    const greeter = { identities, ordered: true, hidesSuspects: true };
     this.#attachment = this.#context.service.attach(greeter, this);
     this.#handshake = new Handshake(this.#context, connect, identity);
     const reader = this.#handshake.begin(this.#attachment);

@@ -70,6 +70,7 @@ const PROGRESS_MS = 250;
 export class ClientConnection implements Attachment, Subscriber {
   readonly ordered: boolean;
   readonly followsMembers: boolean;
+  readonly isInternal: boolean;
   /** As it was told last. */
   members: MembersFound | undefined;
   readonly speaker: Speaker;
@@ -104,6 +105,7 @@ export class ClientConnection implements Attachment, Subscriber {
     this.speaker = new Speaker(options);
     this.ordered = options.ordered;
     this.followsMembers = options.followsMembers === true;
+    this.isInternal = options.isInternal === true;
     this.#deliveredAtMs = options.openedAtMs;
     this.#sink = sink;
     this.#host = host;
@@ -481,11 +483,13 @@ export class Speaker {
   #ackedSeq = 0;
   /** Of the namespace that it is in. */
   readonly root: string;
+  readonly hidesSuspects: boolean;
   /** Why the session that it spoke for is gone, or another connection's. */
   #end: SessionEnd | undefined;
 
-  constructor(who: Pick<AttachOptions, 'identities' | 'namespace'>) {
+  constructor(who: Pick<AttachOptions, 'identities' | 'namespace' | 'hidesSuspects'>) {
     this.root = rootFor(who);
+    this.hidesSuspects = who.hidesSuspects === true;
     this.identify(who.identities);
   }
 

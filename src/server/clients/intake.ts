@@ -160,6 +160,7 @@ export class Intake {
       epoch: inSession ? speaker.epoch : 0,
       ackedSeq: inSession ? speaker.ackedSeq : 0,
       ...whoAsks(speaker),
+      ...(speaker.hidesSuspects && { hidesSuspects: true as const }),
     };
     const denial = secondAsking.refusal(connection, request, sender);
     if (denial === 'waiting') return;

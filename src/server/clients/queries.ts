@@ -22,7 +22,7 @@ import {
   shownPath,
   shownText,
 } from '../../types/namespace.js';
-import { type OverrideOf, READ, type TreeNode, WRITE } from '../../types/node.js';
+import { NO_NAMES, type OverrideOf, READ, type TreeNode, WRITE } from '../../types/node.js';
 import { compareNames, parentPath, ROOT } from '../../types/path.js';
 import type { AuditAction, AuditEntry, Departure } from '../../types/record.js';
 import { NO_SETTINGS } from '../../types/settings.js';
@@ -103,7 +103,7 @@ const QUERIES: { readonly [Type in Query['type']]: Row<Of<Type>> } = {
   count: {
     ...OF_LISTED,
     answer: (tree, { path }, asker) => {
-      const count = tree.countBelow(path, asker);
+      const count = countVisible(tree, path, asker);
       const isTooLarge = count === 'tooLarge';
       return { type: 'count', count: isTooLarge ? 0 : count, isTooLarge };
     },
@@ -119,8 +119,10 @@ const QUERIES: { readonly [Type in Query['type']]: Row<Of<Type>> } = {
     place: withPath,
     need: ({ path }) => ['read', path],
     answer: (tree, { path }, asker) => {
-      const found = tree.aclOf(path, asker);
-      return found === 'denied' ? denied(path, asker) : { type: 'acl', found };
+      const found = isHiddenFrom(asker, tree, path) ? undefined : tree.aclOf(path, asker);
+      if (found === 'denied') return denied(path, asker);
+      if (found === undefined || !mayHide(tree, asker)) return { type: 'acl', found };
+      return { type: 'acl', found: { ...found, stat: tree.hidden.visibleStat(path, found.stat) } };
     },
   },
   history: {
@@ -245,7 +247,9 @@ export function evaluate(tree: Tree, asked: Query, asker: Asker): Answer {
   const query = row.place === undefined ? asked : row.place(asked, root);
   const problem = problemOf(query, row, asker);
   if (problem !== undefined) return denied(problem, asker);
-  const closed = row.lists?.(query, root).find((path) => !tree.isListedFor(path, identities));
+  const closed = row
+    .lists?.(query, root)
+    .find((path) => !tree.isListedFor(path, identities) && !isHiddenFrom(asker, tree, path));
   return closed === undefined ? row.answer(tree, query, asker) : denied(closed, asker);
 }
 
@@ -443,6 +447,22 @@ interface PointAsker extends Registrant {
   readonly gate: Pick<Gate, 'problem'>;
   /** Of the namespace that he is in. */
   readonly root: string;
+  readonly hidesSuspects?: boolean;
+}
+
+function mayHide(tree: Tree, { hidesSuspects }: PointAsker): boolean {
+  return hidesSuspects === true && tree.hidden.mayExist;
+}
+
+function isHiddenFrom(asker: PointAsker, tree: Tree, path: string): boolean {
+  return mayHide(tree, asker) && tree.hidden.has(path);
+}
+
+function countVisible(tree: Tree, path: string, asker: PointAsker) {
+  if (isHiddenFrom(asker, tree, path)) return undefined;
+  const count = tree.countBelow(path, asker);
+  if (typeof count !== 'number' || !mayHide(tree, asker)) return count;
+  return count - tree.hidden.countBelow(path, (step) => tree.isListedFor(step, asker.identities));
 }
 
 /** `what` he may not read, or lacks. */
@@ -456,6 +476,12 @@ export function atShownPath<Item extends { readonly path: string }>(item: Item):
   return path === item.path ? item : { ...item, path };
 }
 
+const ABSENT: Readonly<Record<PointRead['type'], Answer>> = {
+  get: { type: 'node', node: undefined },
+  stat: { type: 'stat', stat: undefined },
+  names: { type: 'names', stat: undefined, names: NO_NAMES },
+};
+
 function readPoint(tree: Tree, query: PointRead, asker: PointAsker): Answer {
   const { identities, session, gate } = asker;
   const { path } = query;
@@ -463,19 +489,27 @@ function readPoint(tree: Tree, query: PointRead, asker: PointAsker): Answer {
   const isBare = isRegistrants && !tree.rights.may(identities, 'read', path);
   const problem = isRegistrants ? undefined : gate.problem(identities, 'read', path);
   if (problem !== undefined) return denied(problem, asker);
+  if (isHiddenFrom(asker, tree, path)) return ABSENT[query.type];
   if (!mayLook(tree, query, identities)) return denied(path, asker);
+  const hidden = mayHide(tree, asker) ? tree.hidden : undefined;
+  const stat = query.type === 'get' ? undefined : tree.stat(path);
+  const visible = stat && hidden ? hidden.visibleStat(path, stat) : stat;
   switch (query.type) {
     case 'get': {
       const node = tree.get(path);
-      return { type: 'node', node: node && atShownPath(node) };
+      const shown = node && hidden ? { ...node, stat: hidden.visibleStat(path, node.stat) } : node;
+      return { type: 'node', node: shown && atShownPath(shown) };
     }
     case 'stat': {
-      const stat = tree.stat(path);
-      const isHidden = isBare && tree.rights.mode === 'enforce';
-      return { type: 'stat', stat: stat && isHidden ? statFor(session, stat) : stat };
+      const isRedacted = isBare && tree.rights.mode === 'enforce';
+      return { type: 'stat', stat: visible && isRedacted ? statFor(session, visible) : visible };
     }
     case 'names':
-      return { type: 'names', stat: tree.stat(path), names: tree.names(path) };
+      return {
+        type: 'names',
+        stat: visible,
+        names: hidden?.visibleNames(path) ?? tree.names(path),
+      };
     default:
       return unreachable(query);
   }

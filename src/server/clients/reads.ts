@@ -244,15 +244,16 @@ export class Reads {
     const { revision } = tree;
     switch (work.type) {
       case 'read': {
-        const { session, root } = connection.speaker;
-        const asker = { identities, root, session, watches, gate, counts, healthOf };
+        const { session, root, hidesSuspects } = connection.speaker;
+        const asker = { identities, root, session, hidesSuspects, watches, gate, counts, healthOf };
         const answer = evaluate(tree, work.query, asker);
         return this.finish(slot, { type: 'answer', id, answer, revision }, bytesOf(answer));
       }
       case 'watch': {
         const isRegistrants = mayFollow(tree.rights, identities, work);
         const problem = isRegistrants ? undefined : gate.problem(identities, 'read', work.path);
-        if (problem !== undefined || !tree.isListedFor(work.path, identities)) {
+        const isAbsent = connection.speaker.hidesSuspects && tree.hidden.has(work.path);
+        if (problem !== undefined || !(isAbsent || tree.isListedFor(work.path, identities))) {
           const text = problem ?? `no permission to read ${work.path}`;
           return this.fail(slot, notApplied('DENIED', text));
         }

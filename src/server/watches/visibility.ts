@@ -193,8 +193,9 @@ export function nodeFor(session: SessionId, node: TreeNode): TreeNode {
 function eventFor(session: SessionId, event: TreeEvent): TreeEvent {
   const { stat } = event;
   if (isOf(session, stat)) return event;
-  const { type, path, revision, ordinal, cause, aclId, data } = event;
-  return { type, path, revision, ordinal, cause, aclId, ...placeOnly(stat, data) };
+  const { type, path, revision, ordinal, cause, aclId, data, isHidden } = event;
+  const hidden = isHidden && { isHidden };
+  return { type, path, revision, ordinal, cause, aclId, ...hidden, ...placeOnly(stat, data) };
 }
 
 /** Of another's node only that it is there, and whose it is. */

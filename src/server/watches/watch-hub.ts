@@ -8,7 +8,7 @@ import { isServicesRoot, servicePath } from '../../codec/instance.js';
 import { NO_DATA } from '../../tree/row-store.js';
 import type { Tree } from '../../tree/tree.js';
 import { assert } from '../../types/assert.js';
-import type { EventBatch, TreeEvent } from '../../types/event.js';
+import { type EventBatch, type TreeEvent, visibleEventType } from '../../types/event.js';
 import { asRevision, type Revision } from '../../types/ids.js';
 import { PAGE_BYTES_MAX, PAGE_NODES_MAX, WATCHES_TOLD_AT_ONCE_MAX } from '../../types/limits.js';
 import { fullName, rootAbove } from '../../types/namespace.js';
@@ -31,6 +31,8 @@ export class WatchHub {
   readonly #channels = new Routes<Channel>();
   /** Watches of a service's instances, or of what is below. */
   readonly #ofService = new Tally();
+  /** Watches of a subtree that holds all services of a namespace, by its path. */
+  readonly #ofAllServices = new Tally();
   readonly #toldAtOnceMax: number;
   #visibility: Visibility;
   #catchUp: CatchUp;
@@ -63,8 +65,7 @@ export class WatchHub {
 
   /** Watches here that see instances of the service come and go. */
   subscribersOf(service: string): number {
-    const above = placesAbove(service).map((path) => this.#channels.get('subtree', path));
-    const wide = above.reduce((sum, channel) => sum + (channel?.watches.size ?? 0), 0);
+    const wide = placesAbove(service).reduce((sum, path) => sum + this.#ofAllServices.of(path), 0);
     return wide + this.#ofService.of(service);
   }
 
@@ -76,7 +77,7 @@ export class WatchHub {
     const found = new Set<Subscriber>();
     for (const [scope, at] of [...own, ...wide])
       for (const { subscriber } of this.#channels.get(scope, at)?.watches ?? [])
-        found.add(subscriber);
+        if (!subscriber.isInternal) found.add(subscriber);
     return found;
   }
 
@@ -157,7 +158,9 @@ export class WatchHub {
   #counted({ channel, subscriber, holder }: Watch, difference: 1 | -1): void {
     this.#count += difference;
     this.#held.add(holder, difference);
+    if (subscriber.isInternal) return;
     const service = serviceSeen(channel);
+    if (isOfAllServices(channel)) this.#ofAllServices.add(channel.path, difference);
     if (service !== undefined || isOfAllServices(channel)) subscriber.rollWatchCount += difference;
     if (service !== undefined) this.#ofService.add(service, difference);
   }
@@ -469,7 +472,8 @@ class Routes<T extends Told> {
 
   #routeToParent(parent: string, event: TreeEvent, touched: T[]): void {
     note(this.get('children', parent), event, touched);
-    if (event.type !== 'created' && event.type !== 'deleted') return;
+    const type = visibleEventType(event);
+    if (type !== 'created' && type !== 'deleted') return;
     const told = this.get('names', parent);
     if (told !== undefined) note(told, { ...event, stat: event.stat, data: NO_DATA }, touched);
   }

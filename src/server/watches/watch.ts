@@ -20,6 +20,8 @@ export interface Subscriber {
   readonly watches: Map<number, Watch>;
   /** Of these, how many see instances come and go. Kept by the watch hub. */
   rollWatchCount: number;
+  /** See `AttachOptions`. */
+  readonly isInternal?: boolean;
   /** Takes nothing now. */
   readonly isBlocked: boolean;
   readonly laggingCount: number;

@@ -15,7 +15,7 @@ import { NO_INDEX, NO_SESSION } from '../../types/ids.js';
 import { DELETE_TREE_NODES_MAX, SUBTREE_WALK_NODES_MAX } from '../../types/limits.js';
 import { ADMIN, CREATE, DELETE, WRITE } from '../../types/node.js';
 import type { Created, DataSet, Deleted, Done, Refused, Removed } from '../../types/outcome.js';
-import { parentPath } from '../../types/path.js';
+import { comparePaths, parentPath } from '../../types/path.js';
 import { NOBODY } from '../../types/record.js';
 import { resolveAcl } from '../access.js';
 import type { NodeRecord } from '../nodes.js';
@@ -29,7 +29,7 @@ export function applyCreate(body: Create, work: Work): Created | Refused {
   const acl = resolveAcl(body.acl, work.envelope.identities);
   if ('type' in acl) return acl;
   const { nodes } = work.state;
-  const parent = nodes.get(parentPath(body.path) ?? body.path);
+  const parent = work.find(parentPath(body.path) ?? body.path);
   if (parent === undefined) return refused('NO_PARENT', body.path);
   if (!work.may(CREATE, parent)) return refused('DENIED', body.path);
   const path = body.sequential ? body.path + suffix(parent.createCount) : body.path;
@@ -77,7 +77,7 @@ function suffix(createCount: number): string {
 
 /** Set: replaces a node's data when the version is the expected one. */
 export function applySet(body: SetData, work: Work): DataSet | Refused {
-  const node = work.state.nodes.get(body.path);
+  const node = work.find(body.path);
   if (node === undefined) return refused('NO_NODE', body.path);
   if (!work.may(WRITE, node)) return refused('DENIED', body.path);
   if (body.version !== ANY_VERSION && body.version !== node.version) {
@@ -85,21 +85,26 @@ export function applySet(body: SetData, work: Work): DataSet | Refused {
   }
   const refusal = work.overQuota(body.path, body.data.length - node.dataLength);
   if (refusal !== undefined) return refusal;
-  return { type: 'set', stat: work.setData(node, body.data) };
+  return { type: 'set', stat: work.visibleStat(node, work.setData(node, body.data)) };
 }
 
 /** Delete: only nodes without children, never the root. Whoever may not delete there learns not what is there. */
 export function applyDelete(body: Delete, work: Work): Deleted | Refused {
   const { path, version } = body;
-  const { nodes } = work.state;
   const above = parentPath(path);
   if (above === undefined) return refused('INVALID_ARGUMENT', 'the root cannot be deleted');
-  const parent = nodes.get(above);
+  const parent = work.find(above);
   if (parent !== undefined && !work.may(DELETE, parent)) return refused('DENIED', path);
-  const node = nodes.get(path);
+  const node = work.find(path);
   if (node === undefined) return refused('NO_NODE', path);
   if (version !== ANY_VERSION && version !== node.version) return refused('BAD_VERSION', path);
-  if (node.childCount > 0) return refused('NOT_EMPTY', path);
+  if (node.childCount > 0) {
+    // A service that looks empty to the sender is deleted together with its suspects.
+    const hidden = work.envelope.hidesSuspects ? work.state.hidden.childrenOf(path) : [];
+    if (node.childCount > hidden.length) return refused('NOT_EMPTY', path);
+    hidden.sort((a, b) => comparePaths(a.path, b.path));
+    for (const child of hidden) work.delete(child, 'client');
+  }
   work.delete(node, 'client');
   return { type: 'deleted' };
 }
@@ -148,12 +153,13 @@ export function applySetAcl(body: SetAcl, work: Work): DataSet | Refused {
   const { path, version } = body;
   const acl = resolveAcl(body.acl, work.envelope.identities);
   if ('type' in acl) return acl;
-  const node = work.state.nodes.get(path);
+  const node = work.find(path);
   if (node === undefined) return refused('NO_NODE', path);
   if (!work.may(ADMIN, node)) return refused('DENIED', path);
   if (version !== ANY_VERSION && version !== node.stat.aclVersion)
     return refused('BAD_VERSION', path);
-  return { type: 'set', stat: work.setAcl(node, work.state.access.intern(acl)) };
+  const stat = work.setAcl(node, work.state.access.intern(acl));
+  return { type: 'set', stat: work.visibleStat(node, stat) };
 }
 
 export function applyForget(body: Forget, work: Work): Removed | Refused {

@@ -70,7 +70,7 @@ function raise(body: Raise, work: Work): DataSet | Refused {
 
 /** Looks at what the operations before it have left. */
 function check({ path, version }: Check, work: Work): Checked | Refused {
-  const node = work.state.nodes.get(path);
+  const node = work.find(path);
   if (node === undefined) return refused('NO_NODE', path);
   if (!work.may(READ, node)) return refused('DENIED', path);
   if (version !== ANY_VERSION && version !== node.version) return refused('BAD_VERSION', path);

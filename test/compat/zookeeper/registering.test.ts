@@ -81,3 +81,30 @@ test.for(Object.entries(SERVERS))(
     note(name, 'registering with `register` alone', true);
   },
 );
+
+test('kazoo does not see a server that timed out and is served as a suspect', {
+  timeout: TIMEOUT_MS,
+}, async (context) => {
+  needs(context, SERVERS.kazoo!.missing());
+  const ensemble = await startEnsemble();
+  if (ensemble.cluster === undefined) return context.skip('ZooKeeper itself has no suspects');
+  const client = connect(ensemble.cluster.endpoints);
+  onTestFinished(() => client.close());
+  await client.register('web-pay', { address: '127.0.0.1', port: 8802 }, { id: 'b' });
+  await client.admin.setService('web-pay', { minimumHealthy: 100 });
+  const run = (command: readonly string[]) => {
+    const program = new Program(command, process.cwd());
+    onTestFinished(() => program.kill());
+    return program;
+  };
+  const members = connectString(ensemble);
+  const server = run(SERVERS.kazoo!.command(members));
+  await server.until(/^registered$/);
+  const watcher = run([PYTHON, '-B', `${PROGRAMS}/children.py`, members, '/services/web-pay']);
+  await watcher.until(/^children a b$/);
+  // A closed connection would make no suspect.
+  server.child.kill('SIGSTOP');
+  await watcher.until(/^children b$/);
+  const { instances } = await client.instances('web-pay');
+  expect(instances).toMatchObject([{ id: 'b' }, { id: 'a', suspect: true }]);
+});

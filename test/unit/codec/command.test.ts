@@ -35,6 +35,7 @@ const envelopeFor = (kind: Envelope['kind']): fc.Arbitrary<Envelope> =>
       ackedSeq: count,
       identities: fc.array(fc.string({ maxLength: 20 }), { maxLength: 4 }),
       namespace: fc.constantFrom('staging', 'a.b-c_1'),
+      hidesSuspects: fc.constant(true as const),
     },
     { requiredKeys: ['kind', 'origin', 'session', 'epoch', 'seq', 'ackedSeq', 'identities'] },
   );
@@ -88,7 +89,7 @@ describe('a command', () => {
     expect(versionNeeded(bytes)).toBe(9);
     expect(versionNeeded(entryBytes({ kind: 'skip' }))).toBe(FIRST_VERSION);
     const unknown = entryBytes({ kind: 'skip' });
-    unknown[1] = 200;
+    unknown[1] = 255;
     expect(versionNeeded(unknown)).toBe(KNOWN_VERSION + 1);
     bytes[0] = 1;
     expect(decodeCommand(bytes), 'a raise that nobody sees coming').toBeUndefined();

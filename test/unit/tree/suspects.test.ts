@@ -4,6 +4,7 @@ import { decodeInstance, encodeInstance } from '../../../src/codec/instance.js';
 import type { Row } from '../../../src/codec/row.js';
 import { type ApplyResult, Tree } from '../../../src/tree/tree.js';
 import type { CommandBody, ExpireSession, UpdateSuspect } from '../../../src/types/command.js';
+import { visibleEventType } from '../../../src/types/event.js';
 import { asTerm, type SessionId } from '../../../src/types/ids.js';
 import { rootOf } from '../../../src/types/namespace.js';
 import { spec } from '../../support/instance.js';
@@ -165,6 +166,24 @@ describe('updateSuspect', () => {
     const { driver } = timedOut('unlisted');
     driver.ask(setQuota(WEB, { nodes: 1 }));
     expect([update(driver, 'list'), suspectsOf(driver)]).toEqual([[], []]);
+  });
+});
+
+describe("the view of ZooKeeper's clients", () => {
+  it('keeps a suspect of a probe timeout, and a restored one', () => {
+    const { driver, own } = registered();
+    const { tree } = driver;
+    expect(driver.apply(REPORT, own).events.map(visibleEventType)).toEqual(['changed']);
+    expect([instanceOf(driver).suspect, tree.hidden.has(A)]).toEqual([true, false]);
+    tree.restored({ revision: rev(2 ** 40), term: asTerm(1), time: driver.time });
+    expect([instanceOf(driver).restored, tree.hidden.has(A)]).toEqual([true, false]);
+  });
+
+  it('subtracts a hidden node only from counts that include it', () => {
+    const { hidden } = timedOut('listed').driver.tree;
+    const paths = ['/', WEB, '/services/api', rootOf('staging')];
+    expect(paths.map((path) => hidden.countBelow(path, () => true))).toEqual([1, 1, 0, 0]);
+    expect(hidden.countBelow('/', (path) => path !== '/services')).toBe(0);
   });
 });
 

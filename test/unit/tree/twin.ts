@@ -349,6 +349,7 @@ export class Twin {
     if (this.#isOver([], body.data.length - lengthOf(held.data), path)) return 'QUOTA_EXCEEDED';
     if (held.owner !== owner) this.#depart(path, held, 'replaced', address);
     if (holder?.isKeeper) this.#parentOf(path).childrenRevision = this.#revision;
+    if (holder?.isKeeper) this.#parentOf(path).createCount++;
     const claim = { incarnation: this.#revision, address, owner, kind, version: held.version + 1 };
     Object.assign(held, claim, { data: String(body.data), modifyRevision: this.#revision });
     this.#registered(path);

@@ -8,7 +8,12 @@
 import { isInstancePath } from '../../../codec/instance.js';
 import type { Answer, Query } from '../../../server/query.js';
 import type { Request, WatchScope, WatchStart } from '../../../server/service.js';
-import type { EventBatch, TreeEvent, EventType as TreeEventType } from '../../../types/event.js';
+import {
+  type EventBatch,
+  type TreeEvent,
+  type EventType as TreeEventType,
+  visibleEventType,
+} from '../../../types/event.js';
 import type { Revision } from '../../../types/ids.js';
 import { parentPath } from '../../../types/path.js';
 import type { SetWatchesRequest, WatcherType, ZooKeeperRequest } from '../jute/messages.js';
@@ -180,7 +185,11 @@ export class Watches {
 
   heard(id: number, { events }: EventBatch): void {
     const feed = this.#feeds.get(id);
-    if (feed !== undefined) for (const event of events) this.#hear(feed, event);
+    if (feed === undefined) return;
+    for (const event of events) {
+      const type = visibleEventType(event);
+      if (type !== undefined) this.#hear(feed, type === event.type ? event : { ...event, type });
+    }
   }
 
   /** The data of these nodes is another now, though the tree is the same. */

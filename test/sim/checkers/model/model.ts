@@ -198,20 +198,20 @@ export class Model {
     if (type !== 'deleted') own(ephemerals, node);
     if (type === 'created' || type === 'deleted') this.#family(parent!, type, revision);
     else if (known!.stat.owner !== stat.owner && (cause === 'loss' || cause === 'reclaim'))
-      this.#family(parent!, 'changed', revision);
+      this.#family(parent!, cause, revision);
     suspects.absorb(event, this.state);
     return differenceOf(event, known);
   }
 
-  #family(path: string, type: 'created' | 'deleted' | 'changed', revision: number): void {
+  #family(path: string, type: 'created' | 'deleted' | 'loss' | 'reclaim', revision: number): void {
     const parent = this.state.versions.get(path);
     if (parent === undefined) return;
-    const isMore = type === 'created';
+    const isMore = type === 'created' || type === 'reclaim';
     const stat = {
       ...parent.stat,
       childrenRevision: asRevision(revision),
       createCount: parent.stat.createCount + (isMore ? 1 : 0),
-      childCount: parent.stat.childCount + { created: 1, deleted: -1, changed: 0 }[type],
+      childCount: parent.stat.childCount + { created: 1, deleted: -1, loss: 0, reclaim: 0 }[type],
     };
     this.state.versions.put(path, revision, { ...parent, stat });
   }

@@ -132,7 +132,7 @@ export class Work {
 
   takeOver(node: TreeNode, data: Uint8Array, owner: number): NodeStat {
     const isReclaimed = this.#suspects.get(node.path)?.source === 'session';
-    if (isReclaimed) this.#touchParent(node);
+    if (isReclaimed) this.#touchParent(node, 1);
     const kind = owner === 0 ? 'persistent' : 'ephemeral';
     const claim = { kind, owner: asSessionId(owner), incarnation: asRevision(this.at.revision) };
     const written = this.#written(node, data, claim as Partial<NodeStat>);
@@ -218,9 +218,10 @@ export class Work {
   }
 
   /** For ZooKeeper's clients, which do not see suspects, a child has come or gone. */
-  #touchParent({ path }: TreeNode): void {
+  #touchParent({ path }: TreeNode, created: 0 | 1 = 0): void {
     const parent = this.get(parentPath(path)!)!;
-    const stat = { ...parent.stat, childrenRevision: asRevision(this.at.revision) };
+    const createCount = parent.stat.createCount + created;
+    const stat = { ...parent.stat, childrenRevision: asRevision(this.at.revision), createCount };
     this.#changed.set(parent.path, { ...parent, stat });
   }
 
