@@ -1,197 +1,232 @@
 /**
- * Callers that read the nodes of instances themselves, as Curator's do, leave alone who is not `enabled`. The nodes of those that an
- * operator drains say so here, and while two versions share the users, those of one that has none. The tree holds what each server has
- * said of itself, and its own session is told that: it might register again with what it reads.
+ * Sets `enabled: false` in the nodes of instances that must not receive traffic, because clients
+ * that read those nodes, such as Curator, know no other rule. That covers an operator's drain and
+ * what `roll/routing.ts` leaves out. The tree keeps what each server reported, and its own session
+ * reads that, because it may register again with what it reads.
+ *
+ * One watch of the catalog finds the services in which routing can disable an instance: those with
+ * a split, an instance of weight 0, or a restored one. Only these are decoded and kept in memory.
  */
 import { attachContained, type CallContext, type CallSink } from '../../api/attach.js';
 import { refusalIn } from '../../api/operation.js';
-import { decodeInstance, SERVICES_ROOT } from '../../codec/instance.js';
+import { decodeInstance, isInstancePath, SERVICES_ROOT } from '../../codec/instance.js';
 import { parseObject } from '../../codec/json.js';
-import { countUp, leftOut, sideOf, splitOf } from '../../roll/split.js';
+import { splitOf } from '../../roll/split.js';
 import { settingsOf } from '../../roll/view.js';
 import type { Answer } from '../../server/query.js';
-import type { Attachment, Delivery } from '../../server/service.js';
+import type { Attachment, Delivery, WatchScope } from '../../server/service.js';
 import { MEMBER_ITSELF } from '../../types/access.js';
 import { asRevision, type Revision, type SessionId } from '../../types/ids.js';
-import type { Instance } from '../../types/instance.js';
 import type { NodeStat, Override, TreeNode } from '../../types/node.js';
 import { parentPath } from '../../types/path.js';
-import type { Split } from '../../types/split.js';
+import type { Cancel } from '../../types/ports.js';
+import { isConditional, ServiceRouting } from './service-routing.js';
 
-/** The data of these nodes is another now, though the tree is the same. */
-type Tell = (paths: readonly string[], revision: Revision) => void;
+/** Called when clients read other data at these paths, although the tree is unchanged. */
+type Notify = (paths: readonly string[], revision: Revision) => void;
 
-/** A service with a split, or that had one. */
-class Known {
-  split: Split | undefined;
-  /** Of its instances; 0: there is none. */
+type Update = Extract<Delivery, { readonly type: 'snapshot' | 'events' }>;
+
+/** A service that needs routing, or once did. */
+class TrackedService {
+  readonly path: string;
+  readonly routing = new ServiceRouting();
+  /** The id of the watch of its instances; 0: none. */
   watch = 0;
-  /** By path. */
-  readonly instances = new Map<string, Instance>();
-  isWhole = false;
-  /** How many of each version are UP, kept up to date once all are known: a look at each instance would delay every change. */
-  up = { old: 0, new: 0 };
-  /** The version that has no users. */
-  idle: ReturnType<typeof leftOut>;
-  /** Paths of its instances. */
-  readonly out = new Set<string>();
-  /** When that changed last: clients take nodes that look as old as before for the same. */
-  changed: number;
+  /** `routing` has all of its instances. */
+  isLoaded = false;
+  /** A client has read an instance that the rule was not yet applied to. */
+  wasReadEarly = false;
+  /** The least `mzxid` of its instances: caches ignore a node whose `mzxid` is unchanged. */
+  changed = 0;
+  cancelRelease: Cancel | undefined;
 
-  constructor(changed: number) {
-    this.changed = changed;
-  }
-
-  /** undefined: it has gone. */
-  set(path: string, instance: Instance | undefined): void {
-    this.#count(this.instances.get(path), -1);
-    this.#count(instance, 1);
-    if (instance === undefined) this.instances.delete(path);
-    else this.instances.set(path, instance);
-  }
-
-  #count(instance: Instance | undefined, by: 1 | -1): void {
-    if (instance?.state === 'UP') this.up[sideOf(instance, this.split!)] += by;
+  constructor(path: string) {
+    this.path = path;
   }
 }
 
-/** Of the services themselves. */
-const SERVICES = 1;
-const AGAIN_MS = 250;
+const CATALOG_WATCH = 1;
+const RETRY_MS = 250;
+/** A rollout that starts each instance at weight 0 must not load the service once for each. */
+const RELEASE_AFTER_MS = 60_000;
+/** Spares parsing the JSON of the instances that `isConditional` would reject. */
+const MAY_BE_CONDITIONAL = /"weight"\s*:\s*-?0|"suspect"\s*:\s*true/;
 
 export class Enabled implements CallSink {
   readonly #context: CallContext;
-  readonly #tell: Tell;
-  readonly #known = new Map<string, Known>();
+  readonly #notify: Notify;
+  readonly #byPath = new Map<string, TrackedService>();
+  readonly #byWatch = new Map<number, TrackedService>();
   #attachment: Attachment | undefined;
-  #lastWatch = SERVICES;
+  #lastWatch = CATALOG_WATCH;
   #isClosed = false;
 
-  constructor(context: CallContext, tell: Tell) {
+  constructor(context: CallContext, notify: Notify) {
     this.#context = context;
-    this.#tell = tell;
+    this.#notify = notify;
   }
 
   begin(): void {
     if (this.#isClosed) return;
-    const party = { identities: [MEMBER_ITSELF], ordered: false };
+    const party = { identities: [MEMBER_ITSELF], ordered: false, isInternal: true };
     this.#attachment = attachContained(this.#context, party, this);
-    this.#watch(SERVICES, SERVICES_ROOT);
+    this.#watch(CATALOG_WATCH, SERVICES_ROOT, 'subtree');
+    // After a failure, these may have disabled instances that no longer need to be.
+    for (const path of this.#byPath.keys()) this.#track(path);
   }
 
   close(): void {
     this.#isClosed = true;
+    for (const service of this.#byWatch.values()) service.cancelRelease?.();
     this.#attachment?.close('local');
   }
 
-  /** What is answered of the node at `path` to the client of this session. */
+  /** The response about the node at `path` for the client of this session. */
   shown(path: string, answer: Answer, session: SessionId): Answer {
-    const known = this.#known.size === 0 ? undefined : this.#known.get(parentPath(path) ?? '');
-    const changed = known?.changed ?? 0;
-    if (answer.type === 'stat' && answer.stat !== undefined && known !== undefined)
+    const service = this.#byPath.size === 0 ? undefined : this.#byPath.get(parentPath(path) ?? '');
+    const changed = service?.changed ?? 0;
+    if (service !== undefined && service.watch !== 0 && !service.isLoaded)
+      service.wasReadEarly = true;
+    if (answer.type === 'stat' && answer.stat !== undefined && service !== undefined)
       return { ...answer, stat: notBefore(answer.stat, changed) };
     if (answer.type !== 'node' || answer.node === undefined) return answer;
     const { node } = answer;
-    if (known === undefined && node.override === undefined) return answer;
+    if (service === undefined && node.override === undefined) return answer;
     const shown = { ...node, stat: notBefore(node.stat, changed) };
     if (node.stat.owner === session) return { ...answer, node: shown };
     if (node.override !== undefined) return { ...answer, node: drained(shown, node.override) };
-    return { ...answer, node: known!.out.has(path) ? disabled(shown) : shown };
+    return { ...answer, node: service!.routing.isDisabled(path) ? disabled(shown) : shown };
   }
 
   deliver(batch: readonly Delivery[]): void {
-    for (const delivery of batch) this.#take(delivery);
+    for (const delivery of batch) {
+      if (refusalIn(delivery) !== undefined) return this.fail();
+      if (delivery.type !== 'snapshot' && delivery.type !== 'events') continue;
+      const service = this.#byWatch.get(delivery.watch);
+      if (service !== undefined) this.#onInstances(service, delivery);
+      else if (delivery.watch === CATALOG_WATCH) this.#onCatalog(delivery);
+    }
   }
 
   unsentBytes(): number {
     return 0;
   }
 
-  /** What was known stays known until new watches say otherwise. */
+  /** Disabled instances stay disabled until new watches have loaded their services. */
   fail(): void {
     const { ports } = this.#context;
     const ended = this.#attachment;
     this.#attachment = undefined;
-    for (const known of this.#known.values()) known.watch = 0;
+    for (const service of [...this.#byWatch.values()]) this.#unwatch(service);
     ports.defer(() => ended?.close('local'));
-    if (!this.#isClosed) ports.after(AGAIN_MS, () => this.begin());
+    if (!this.#isClosed) ports.after(RETRY_MS, () => this.begin());
   }
 
-  #watch(watch: number, path: string): void {
-    const scope = 'children';
+  #onCatalog(update: Update): void {
+    const { revision } = update.type === 'events' ? update.batch : update;
+    for (const [path, node] of changesIn(update)) {
+      const parent = parentPath(path)!;
+      if (parent === SERVICES_ROOT) this.#onService(path, node, revision);
+      else if (node !== undefined && !this.#byPath.get(parent)?.watch && needsRouting(node))
+        this.#track(parent);
+    }
+  }
+
+  #onService(path: string, node: TreeNode | undefined, revision: Revision): void {
+    const known = this.#byPath.get(path);
+    if (node === undefined) {
+      if (known !== undefined) this.#unwatch(known);
+      this.#byPath.delete(path);
+      return;
+    }
+    const settings = settingsOf(node);
+    const split = splitOf(settings);
+    if (split === undefined && known === undefined) return;
+    const service = this.#track(path);
+    if (known === undefined) service.changed = settings.revision;
+    service.routing.setSplit(split);
+    this.#apply(service, revision);
+  }
+
+  #onInstances(service: TrackedService, update: Update): void {
+    const { routing } = service;
+    if (update.type === 'snapshot') {
+      if (service.isLoaded || update.restarted) routing.clear();
+      service.isLoaded = update.complete;
+    }
+    for (const [path, node] of changesIn(update)) routing.set(path, node && decodeInstance(node));
+    this.#apply(service, update.type === 'events' ? update.batch.revision : update.revision);
+  }
+
+  #apply(service: TrackedService, revision: Revision): void {
+    if (!service.isLoaded) return;
+    const paths = service.routing.update();
+    // An early reader may have cached other data under this very revision.
+    const changed = service.wasReadEarly ? revision + 1 : revision;
+    service.wasReadEarly = false;
+    this.#scheduleRelease(service);
+    if (paths.length === 0) return;
+    service.changed = Math.max(service.changed, changed);
+    this.#notify(paths, revision);
+  }
+
+  #scheduleRelease(service: TrackedService): void {
+    if (service.routing.isNeeded) {
+      service.cancelRelease?.();
+      service.cancelRelease = undefined;
+      return;
+    }
+    const { ports } = this.#context;
+    service.cancelRelease ??= ports.after(RELEASE_AFTER_MS, () => this.#unwatch(service));
+  }
+
+  #track(path: string): TrackedService {
+    const service = this.#byPath.get(path) ?? new TrackedService(path);
+    this.#byPath.set(path, service);
+    if (service.watch !== 0) return service;
+    const watch = ++this.#lastWatch;
+    service.watch = watch;
+    this.#byWatch.set(watch, service);
+    // A sink must not call back.
+    this.#context.ports.defer(() => {
+      if (service.watch === watch) this.#watch(watch, path, 'children');
+    });
+    return service;
+  }
+
+  #watch(watch: number, path: string, scope: WatchScope): void {
     this.#attachment?.submit([
       { type: 'watch', id: watch, watch, timeoutMs: 0, path, scope, start: 'snapshot' },
     ]);
   }
 
-  #take(delivery: Delivery): void {
-    if (refusalIn(delivery) !== undefined) return this.fail();
-    if (delivery.type !== 'snapshot' && delivery.type !== 'events') return;
-    const { watch } = delivery;
-    const known = [...this.#known.values()].find((one) => one.watch === watch);
-    if (delivery.type === 'events') {
-      const { events, revision } = delivery.batch;
-      for (const event of events)
-        this.#heed(known, event.path, event.type === 'deleted' ? undefined : event);
-      const paths = events.map(({ path }) => path);
-      if (known !== undefined) this.#look(known, revision, paths);
-      return;
-    }
-    if (delivery.restarted) known?.instances.clear();
-    for (const node of delivery.nodes) this.#heed(known, node.path, node);
-    if (known === undefined || !delivery.complete) return;
-    known.isWhole = true;
-    this.#look(known, delivery.revision);
+  #unwatch(service: TrackedService): void {
+    const { watch } = service;
+    if (watch === 0) return;
+    this.#byWatch.delete(watch);
+    service.watch = 0;
+    service.isLoaded = false;
+    service.routing.clear();
+    service.cancelRelease?.();
+    service.cancelRelease = undefined;
+    this.#context.ports.defer(() => this.#attachment?.submit([{ type: 'unwatch', watch }]));
   }
+}
 
-  /** `known`: the service whose instance it is; undefined: it is a service. */
-  #heed(known: Known | undefined, path: string, node: TreeNode | undefined): void {
-    if (known === undefined) return this.#heedService(path, node);
-    known.set(path, node && decodeInstance(node));
-  }
+/** Paths with their nodes; undefined for a node that was deleted. */
+function changesIn(update: Update): (readonly [string, TreeNode | undefined])[] {
+  if (update.type === 'snapshot') return update.nodes.map((node) => [node.path, node]);
+  const { events } = update.batch;
+  return events.map((event) => [event.path, event.type === 'deleted' ? undefined : event]);
+}
 
-  #heedService(path: string, node: TreeNode | undefined): void {
-    if (parentPath(path) !== SERVICES_ROOT) return;
-    const settings = settingsOf(node);
-    const split = splitOf(settings);
-    const known = this.#known.get(path) ?? new Known(settings.revision);
-    if (split === undefined && known.split === undefined) return;
-    this.#known.set(path, known);
-    known.split = split;
-    this.#look(known, settings.revision);
-    const { watch } = known;
-    if ((split === undefined) === (watch === 0)) return;
-    known.watch = split === undefined ? 0 : ++this.#lastWatch;
-    known.instances.clear();
-    known.isWhole = false;
-    // A sink must not call back.
-    this.#context.ports.defer(() => {
-      if (watch !== 0) this.#attachment?.submit([{ type: 'unwatch', watch }]);
-      else if (known.watch !== 0) this.#watch(known.watch, path);
-    });
-  }
-
-  /** `touched`: nothing else has changed; undefined: everything may have. */
-  #look(known: Known, revision: number, touched?: readonly string[]): void {
-    const { split, instances, isWhole, idle: before, out } = known;
-    if (!isWhole) return;
-    if (touched === undefined && split !== undefined) known.up = countUp(instances.values(), split);
-    known.idle = split && leftOut(known.up, split);
-    const isSame = touched !== undefined && known.idle === before;
-    const changed: string[] = [];
-    for (const path of isSame ? touched : new Set([...out, ...instances.keys()])) {
-      const one = instances.get(path);
-      const isOut = one !== undefined && split !== undefined && sideOf(one, split) === known.idle;
-      if (isOut === out.has(path)) continue;
-      if (isOut) out.add(path);
-      else out.delete(path);
-      // Callers were told already that it has gone.
-      if (one !== undefined) changed.push(path);
-    }
-    if (changed.length === 0) return;
-    known.changed = Math.max(known.changed, revision);
-    this.#tell(changed, asRevision(known.changed));
-  }
+function needsRouting(node: TreeNode): boolean {
+  if (!isInstancePath(node.path)) return false;
+  const { buffer, byteOffset, length } = node.data;
+  const text = Buffer.from(buffer, byteOffset, length).toString('latin1');
+  const instance = MAY_BE_CONDITIONAL.test(text) ? decodeInstance(node) : undefined;
+  return instance !== undefined && isConditional(instance);
 }
 
 function notBefore(stat: NodeStat, revision: number): NodeStat {

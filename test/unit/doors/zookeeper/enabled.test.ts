@@ -1,10 +1,16 @@
-/** Whom the nodes of a service show as not `enabled` while two versions share the users, whatever changes and in any order. */
+/** Which instances read as not `enabled`, after any sequence of changes, and what that costs. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { decodeInstance, SERVICES_ROOT, servicePath } from '../../../../src/codec/instance.js';
+import {
+  decodeInstance,
+  SERVICES_ROOT,
+  servicePath,
+  suspectData,
+} from '../../../../src/codec/instance.js';
 import { encodeSettings } from '../../../../src/codec/settings.js';
 import { Enabled } from '../../../../src/doors/zookeeper/enabled.js';
-import { fieldsOf, splitOf, unweighted } from '../../../../src/roll/split.js';
+import { effectiveEndpoints } from '../../../../src/roll/routing.js';
+import { fieldsOf, splitOf } from '../../../../src/roll/split.js';
 import { statFrom } from '../../../../src/rpc/convert.js';
 import type { Delivery, Request, Service, Sink } from '../../../../src/server/service.js';
 import type { EventType, TreeEvent } from '../../../../src/types/event.js';
@@ -16,6 +22,13 @@ import { instanceNode } from '../../../support/instance.js';
 const WEB = servicePath('web');
 const READER = asSessionId(7);
 
+interface Fields {
+  readonly version: string;
+  readonly isUp: boolean;
+  readonly weight?: number;
+  readonly suspect?: 'restored' | 'probe' | undefined;
+}
+
 /** A tree with one service, of which a member tells as it does any other caller. */
 class Rig {
   readonly nodes = new Map<string, TreeNode>();
@@ -25,15 +38,23 @@ class Rig {
   #sink: Sink | undefined;
   readonly #watches = new Map<number, string>();
   #later: (() => void)[] = [];
+  readonly #timers = new Set<() => void>();
+  /** Snapshots of the service's instances that were requested. */
+  loads = 0;
   #revision = 1;
   #fields: Record<string, string> = {};
 
   constructor() {
     const attach = (_: unknown, sink: Sink) => {
       this.#sink = sink;
-      return { submit: (requests: readonly Request[]) => requests.forEach(this.#take), close() {} };
+      const submit = (requests: readonly Request[]) => requests.forEach(this.#take);
+      return { submit, close: () => this.#watches.clear() };
     };
-    const ports = { defer: (act: () => void) => this.#later.push(act), after: () => () => {} };
+    const after = (_: number, act: () => void) => {
+      this.#timers.add(act);
+      return () => this.#timers.delete(act);
+    };
+    const ports = { defer: (act: () => void) => this.#later.push(act), after };
     const fault = (error: unknown) => {
       throw error;
     };
@@ -45,6 +66,22 @@ class Rig {
     this.#settle();
   }
 
+  get isWatchingService(): boolean {
+    return [...this.#watches.values()].includes(WEB);
+  }
+
+  fail(): void {
+    this.enabled.fail();
+    this.#settle();
+  }
+
+  runTimers(): void {
+    const due = [...this.#timers];
+    this.#timers.clear();
+    for (const act of due) act();
+    this.#settle();
+  }
+
   split(weight: number | undefined): void {
     this.#fields =
       weight === undefined ? {} : fieldsOf({ tag: 'version', value: '8', weight, seed: 's' });
@@ -53,11 +90,14 @@ class Rig {
   }
 
   /** Undefined: it leaves. */
-  put(id: string, fields: { readonly version: string; readonly isUp: boolean } | undefined): void {
+  put(id: string, fields: Fields | undefined): void {
     const modifyRevision = asRevision(++this.#revision);
     const state = fields?.isUp === false ? 'DOWN' : 'UP';
     const tags = { version: fields?.version ?? '' };
-    const node = instanceNode({ service: 'web', id, state, tags }, { modifyRevision });
+    const weight = fields?.weight ?? 100;
+    const plain = instanceNode({ service: 'web', id, state, tags, weight }, { modifyRevision });
+    const mark = fields?.suspect === 'probe' ? ({ source: 'probe' } as const) : undefined;
+    const node = fields?.suspect ? { ...plain, data: suspectData(plain.data, mark)! } : plain;
     const before = this.nodes.get(node.path);
     if (fields !== undefined) this.nodes.set(node.path, node);
     else if (!this.nodes.delete(node.path)) return;
@@ -72,8 +112,9 @@ class Rig {
       return JSON.parse(String(Buffer.from((shown as { node: TreeNode }).node.data))).enabled;
     });
     const all = [...this.nodes.values()].map((node) => decodeInstance(node)!);
-    const called = unweighted(all, splitOf({ fields: this.#fields }));
-    const isUp = called.filter(({ state }) => state === 'UP');
+    const callable = all.filter(({ suspect, restored }) => !suspect || restored);
+    const split = splitOf({ fields: this.#fields });
+    const isUp = effectiveEndpoints(callable, split, { maxWeight: 'none' });
     return { seen: seen.map(({ path }) => decodeInstance(this.nodes.get(path)!)!.id), isUp };
   }
 
@@ -88,7 +129,8 @@ class Rig {
     if (request.type !== 'watch') return;
     const { watch, path } = request;
     this.#watches.set(watch, path);
-    const nodes = path === SERVICES_ROOT ? [this.#web] : [...this.nodes.values()];
+    if (path === WEB) this.loads++;
+    const nodes = [...(path === SERVICES_ROOT ? [this.#web] : []), ...this.nodes.values()];
     const parts = { complete: true, marked: true, isForeign: false, restarted: false };
     const revision = asRevision(this.#revision);
     this.#later.push(() => this.#deliver({ type: 'snapshot', watch, nodes, revision, ...parts }));
@@ -97,9 +139,8 @@ class Rig {
   #tell(type: EventType, node: TreeNode): void {
     const revision = asRevision(this.#revision);
     const event: TreeEvent = { ...node, type, revision, ordinal: 0, cause: 'client', aclId: 0 };
-    const top = node.path === WEB ? SERVICES_ROOT : WEB;
     for (const [watch, path] of this.#watches)
-      if (path === top)
+      if (path === SERVICES_ROOT || node.path !== WEB)
         this.#deliver({ type: 'events', watch, batch: { revision, events: [event] } as never });
     this.#settle();
   }
@@ -113,22 +154,29 @@ class Rig {
   }
 }
 
+const fields = fc.record({
+  version: fc.constantFrom('7', '8'),
+  isUp: fc.constantFrom(true, true, false),
+  weight: fc.constantFrom(0, 0.5, 100),
+  suspect: fc.constantFrom(undefined, undefined, 'restored', 'probe'),
+});
 const put = fc.record({
   id: fc.constantFrom('a', 'b', 'c', 'd', 'e'),
-  fields: fc.option(fc.record({ version: fc.constantFrom('7', '8'), isUp: fc.boolean() }), {
-    nil: undefined,
-  }),
+  fields: fc.option(fields, { nil: undefined }),
 });
 const split = fc.record({
   weight: fc.option(fc.constantFrom(0, 10, 40, 60, 100), { nil: undefined }),
 });
 
-test('are those that callers without weights are not to call', () => {
+const step = fc.oneof({ weight: 6, arbitrary: put }, split, fc.constant({ wait: true }));
+
+test('the enabled instances are the effective endpoints after every change', () => {
   fc.assert(
-    fc.property(fc.array(fc.oneof({ weight: 4, arbitrary: put }, split)), (steps) => {
+    fc.property(fc.array(step, { size: 'medium' }), (steps) => {
       const rig = new Rig();
       for (const step of steps) {
         if ('id' in step) rig.put(step.id, step.fields);
+        else if ('wait' in step) rig.runTimers();
         else rig.split(step.weight);
         const { seen, isUp } = rig.shown;
         expect(seen).toEqual(isUp.map(({ id }) => id));
@@ -151,4 +199,26 @@ test('are told of when that changes, but not when they are gone', () => {
   expect(rig.told).toEqual([]);
   rig.put('a', undefined);
   expect(rig.told).toEqual([`${WEB}/c`]);
+});
+
+test('a service is loaded once for a rollout at weight 0, and released after it', () => {
+  const rig = new Rig();
+  rig.put('a', { version: '7', isUp: true });
+  expect(rig.loads).toBe(0);
+  for (const id of ['b', 'c', 'd'])
+    for (const weight of [0, 100]) rig.put(id, { version: '7', isUp: true, weight });
+  expect([rig.loads, rig.isWatchingService]).toEqual([1, true]);
+  rig.runTimers();
+  expect(rig.isWatchingService).toBe(false);
+});
+
+test('an instance that gained weight while the watches had failed is enabled after the retry', () => {
+  const rig = new Rig();
+  rig.put('a', { version: '7', isUp: true });
+  rig.put('b', { version: '7', isUp: true, weight: 0 });
+  rig.fail();
+  rig.put('b', { version: '7', isUp: true });
+  expect(rig.shown.seen).toEqual(['a']);
+  rig.runTimers();
+  expect(rig.shown.seen).toEqual(['a', 'b']);
 });

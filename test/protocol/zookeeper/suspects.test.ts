@@ -1,0 +1,271 @@
+/** What ZooKeeper's clients see of suspects and of the routing rule. One member, virtual time. */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import type { Client } from '../../../src/client/index.js';
+import { NO_NODE, NOT_EMPTY, OK } from '../../../src/doors/zookeeper/jute/codes.js';
+import * as op from '../../../src/doors/zookeeper/jute/opcodes.js';
+import type { JuteReader } from '../../../src/doors/zookeeper/jute/reader.js';
+import { openZooKeeperDoor } from '../../../src/doors/zookeeper/server.js';
+import { fieldsOf } from '../../../src/roll/split.js';
+import { type DoorOpener, inNamespace } from '../../../src/server/door.js';
+import { connect } from '../../support/client.js';
+import { Harness } from '../../support/doors/grpc/harness.js';
+import {
+  addWatch,
+  check,
+  children,
+  create,
+  exists,
+  type Greeting,
+  get,
+  type Request,
+  remove,
+  set,
+  setWatches,
+  Talk,
+  transaction,
+  writeAcl,
+} from '../../support/doors/zookeeper/talk.js';
+
+const EPHEMERAL = 1;
+const NAMESPACES = ['default', 'staging'];
+const OPEN = [{ permissions: 31, scheme: 'world', id: 'anyone' }];
+const PRIVATE = [{ permissions: 31, scheme: 'ip', id: '10.9.9.9' }];
+
+const about = (opcode: number, path: string): Request => [opcode, (writer) => writer.text(path)];
+const count = (path: string) => about(op.GET_ALL_CHILDREN_NUMBER, path);
+const children2 = (path: string): Request => [op.GET_CHILDREN_2, children(path)[1]];
+const setAcl = (path: string): Request => [
+  op.SET_ACL,
+  (writer) => {
+    writer.text(path);
+    writeAcl(writer, OPEN);
+    writer.int(-1);
+  },
+];
+
+function namesIn(body: JuteReader): string[] {
+  return Array.from({ length: body.int() }, () => Buffer.from(body.bytes()).toString());
+}
+
+function statIn(body: JuteReader) {
+  const [, mzxid] = [body.long(), body.long(), body.long(), body.long()];
+  const [, cversion] = [body.int(), body.int(), body.int(), body.long(), body.int()];
+  return { mzxid, cversion, numChildren: body.int() };
+}
+
+/** The events that arrive before the response to a new request. */
+async function eventsOf(talk: Talk): Promise<string[]> {
+  talk.ask(exists('/'));
+  const events: string[] = [];
+  for (let frame = await talk.hear(); frame.xid === op.EVENT_XID; frame = await talk.hear())
+    events.push(talk.nameEvent(frame));
+  return events;
+}
+
+describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
+  let harness: Harness;
+  let client: Client;
+  let port = 8_000;
+
+  beforeAll(async () => {
+    const open: DoorOpener = (context) =>
+      openZooKeeperDoor({ ...context, service: inNamespace(context.service, namespace) });
+    harness = await Harness.start({ further: [open] });
+    const operator = connect(harness.address);
+    if (namespace !== 'default') await operator.admin.createNamespace(namespace);
+    await operator.close();
+    client = connect(harness.address, { namespace });
+    // The adapter retries its watch until the namespace exists.
+    await harness.time.advance(1_000);
+  });
+  afterAll(async () => {
+    await client.close();
+    await harness.stop();
+  });
+
+  const begin = (greeting: Greeting = {}) =>
+    Talk.begin(harness.member.doors[1]!.address, { timeoutMs: 40_000, ...greeting });
+  const place = () => ({ address: '10.0.0.1', port: ++port });
+  const register = (service: string, id: string, fields = {}) =>
+    client.register(service, { ...place(), ...fields }, { id, static: true });
+  const protect = (service: string, minimumHealthy: number) =>
+    client.admin.setService(service, { minimumHealthy });
+
+  const untilListed = (service: string, isListed: boolean) =>
+    harness.advanceUntil(async () => {
+      const { instances } = await client.instances(service);
+      const lost = instances.find(({ id }) => id === 'lost');
+      return isListed ? lost?.suspect === true : lost === undefined;
+    });
+
+  /** A service with the healthy instance `live`, and `lost`, whose session `timeOut` lets expire. */
+  async function prepare(service: string, { acl = OPEN, fields = {} } = {}) {
+    const parent = `/services/${service}`;
+    const path = `${parent}/lost`;
+    await register(service, 'live', fields);
+    await protect(service, 100);
+    const server = await begin({ timeoutMs: 2_000 });
+    await server.do(...create(path, JSON.stringify(place()), EPHEMERAL, acl));
+    const timeOut = async () => {
+      await harness.advanceUntil(() => server.isOver);
+      if (acl === OPEN) await untilListed(service, true);
+    };
+    return { parent, path, timeOut, talk: await begin() };
+  }
+
+  test.each([
+    ['open', OPEN],
+    ['private', PRIVATE],
+  ])('every request for a suspect whose ACL is %s fails with NoNode', async (name, acl) => {
+    const { parent, path, timeOut, talk } = await prepare(`absent-${name}`, { acl });
+    await timeOut();
+    const reads = [exists(path), get(path), children(path), about(op.GET_ACL, path), count(path)];
+    const writes = [set(path, 'x'), setAcl(path), remove(path), create(`${path}/below`)];
+    const responses = await talk.pipeline([...reads, ...writes]);
+    expect(responses.map(({ code }) => code)).toEqual(responses.map(() => NO_NODE));
+    const { body } = await talk.do(...transaction(check(path, -1)));
+    expect([body.int(), body.flag(), body.int()]).toEqual([op.FAILED, false, NO_NODE]);
+    expect((await client.get(parent))?.stat.childCount).toBe(2);
+  });
+
+  test('names, counts and the stat of the parent omit a suspect', async () => {
+    const { parent, timeOut, talk } = await prepare('counted');
+    const body = async (request: Request) => (await talk.do(...request)).body;
+    const counts = async () => {
+      const responses = await talk.pipeline([parent, '/services', '/'].map(count));
+      return responses.map((response) => response.body.int());
+    };
+    const before = await counts();
+    expect(namesIn(await body(children(parent)))).toEqual(['live', 'lost']);
+    await timeOut();
+    expect(await counts()).toEqual(before.map((number) => number - 1));
+    const listed = await body(children2(parent));
+    expect(namesIn(listed)).toEqual(['live']);
+    const read = await body(get(parent));
+    const settings = Buffer.from(read.bytes()).toString();
+    const acl = await body(about(op.GET_ACL, parent));
+    expect([acl.int(), acl.int(), acl.text(), acl.text()]).toEqual([1, 31, 'world', 'anyone']);
+    const stats = [listed, read, acl, await body(exists(parent)), await body(setAcl(parent))];
+    stats.push(await body(set(parent, settings)));
+    expect(stats.map((stat) => statIn(stat).numChildren)).toEqual(stats.map(() => 1));
+  });
+
+  test('watches fire when a suspect begins and is reclaimed, and not in between', async () => {
+    const { parent, path, timeOut, talk } = await prepare('watched');
+    const [persistent, recursive] = [await begin(), await begin()];
+    await persistent.pipeline([addWatch(path, false), addWatch(parent, false)]);
+    await recursive.do(...addWatch(parent, true));
+    await talk.pipeline([get(path, true), children(parent, true)]);
+    const cversion = async () => statIn((await recursive.do(...exists(parent))).body).cversion!;
+    const events = async () => {
+      const all = await Promise.all([talk, persistent, recursive].map(eventsOf));
+      return all.map((seen) => seen.filter((event) => event !== `dataChanged ${parent}`));
+    };
+    const expected = (type: string) => {
+      const both = [`${type} ${path}`, `childrenChanged ${parent}`];
+      return [both, both, [`${type} ${path}`]];
+    };
+    await timeOut();
+    expect(await events()).toEqual(expected('deleted'));
+    await talk.pipeline([exists(path, true), children(parent, true)]);
+    for (const isListed of [false, true]) {
+      await protect('watched', isListed ? 100 : 0);
+      await untilListed('watched', isListed);
+    }
+    await client.admin.drain('watched', 'live');
+    await client.admin.undrain('watched', 'live');
+    const others = (await events()).flat().filter((event) => !event.endsWith('/live'));
+    expect(others).toEqual([]);
+    const before = await cversion();
+    await register('watched', 'lost');
+    expect(await events()).toEqual(expected('created'));
+    expect(await cversion()).toBe(before + 1);
+    expect(namesIn((await talk.do(...children(parent))).body)).toEqual(['live', 'lost']);
+  });
+
+  test('a create over a suspect fires only `created`', async () => {
+    const { parent, path, timeOut, talk } = await prepare('recreated');
+    await timeOut();
+    await talk.pipeline([addWatch(path, false), addWatch(parent, false)]);
+    const server = await begin();
+    expect((await server.do(...create(path, JSON.stringify(place())))).code).toBe(OK);
+    expect(await eventsOf(talk)).toEqual([`created ${path}`, `childrenChanged ${parent}`]);
+  });
+
+  test('watches that resume after a reconnect report the loss and the reclaim', async () => {
+    const { parent, path, timeOut, talk } = await prepare('resumed');
+    const resume = async (zxid: number, watches: Parameters<typeof setWatches>[1]) => {
+      const back = await begin({ ...talk.welcome, lastZxid: zxid });
+      back.ask(setWatches(zxid, watches));
+      const events: string[] = [];
+      for (let frame = await back.hear(); frame.xid === op.EVENT_XID; frame = await back.hear())
+        events.push(back.nameEvent(frame));
+      return events;
+    };
+    const now = async () => (await (await begin()).do(...exists('/'))).zxid;
+    const expectEvents = async (zxid: number, kind: 'data' | 'exist', type: string) => {
+      const both = [`${type} ${path}`, `childrenChanged ${parent}`];
+      expect(await resume(zxid, { [kind]: [path], child: [parent] })).toEqual(both);
+      expect(await resume(zxid, { persistent: [path, parent] })).toEqual(both);
+      expect(await resume(zxid, { recursive: [parent] })).toEqual([both[0]]);
+    };
+    const beforeLoss = await now();
+    await timeOut();
+    await expectEvents(beforeLoss, 'data', 'deleted');
+    const afterLoss = await now();
+    expect(await resume(afterLoss, { exist: [path], child: [parent] })).toEqual([]);
+    await register('resumed', 'lost');
+    await expectEvents(afterLoss, 'exist', 'created');
+  });
+
+  test('a service with only suspects can be deleted', async () => {
+    const { parent, timeOut, talk } = await prepare('emptied');
+    await timeOut();
+    const responses = await talk.pipeline([parent, `${parent}/live`, parent].map((p) => remove(p)));
+    expect(responses.map(({ code }) => code)).toEqual([NOT_EMPTY, OK, OK]);
+    expect((await client.instances('emptied')).instances).toEqual([]);
+  });
+
+  async function read(talk: Talk, path: string) {
+    const { body } = await talk.do(...get(path, true));
+    const { enabled } = JSON.parse(Buffer.from(body.bytes()).toString());
+    return { enabled, mzxid: statIn(body).mzxid };
+  }
+
+  const untilDisabled = (path: string) =>
+    harness.advanceUntil(async () => {
+      const probe = await begin();
+      const { enabled } = await read(probe, path);
+      probe.close();
+      return !enabled;
+    });
+
+  test('an instance with weight 0 is disabled until the last weighted one times out', async () => {
+    const { parent, timeOut, talk } = await prepare('weighted', { fields: { weight: 0 } });
+    const path = `${parent}/live`;
+    await untilDisabled(path);
+    const before = await read(talk, path);
+    await timeOut();
+    expect(await talk.event()).toBe(`dataChanged ${path}`);
+    const after = await read(talk, path);
+    expect([before.enabled, after.enabled]).toEqual([false, true]);
+    expect(after.mzxid).not.toBe(before.mzxid);
+  });
+
+  test('a version at 0 % is enabled when the other has only suspects', async () => {
+    const fields = { tags: { version: '8' } };
+    const { parent, timeOut, talk } = await prepare('split', { fields });
+    const split = fieldsOf({ tag: 'version', value: '8', weight: 0, seed: 's' });
+    await client.admin.setService('split', { fields: split, minimumHealthy: 100 });
+    await untilDisabled(`${parent}/live`);
+    await timeOut();
+    expect((await read(talk, `${parent}/live`)).enabled).toBe(true);
+  });
+
+  test('the watches of the adapter do not count as subscribers', async () => {
+    await register('unwatched', 'spare', { weight: 0 });
+    await register('unwatched', 'main');
+    await untilDisabled('/services/unwatched/spare');
+    expect(await client.admin.service('unwatched')).toMatchObject({ subscribers: 0 });
+  });
+});
