@@ -284,7 +284,7 @@ class Rollcall {
 }
 
 /** For which its event loop was held up since this was asked last; undefined when it does not answer. */
-async function takeLongestPauseMs({ http }) {
+export async function takeLongestPauseMs({ http }) {
   const signal = AbortSignal.timeout(1_000);
   const answer = await fetch(`http://${http}/metrics`, { signal }).catch(() => undefined);
   const seconds = LONGEST_LAG.exec((await answer?.text()) ?? '')?.[1];
