@@ -162,6 +162,15 @@ export const CATALOG: OperationsOf<
   LiftOverride: change(({ service, id, who, reason }) => {
     return { kind: 'setOverride', service, id, action: 'lift', who, reason, until: 0 };
   }, done),
+  Suspects: read(
+    'suspects',
+    ({ service, after, limit }) =>
+      serviceProblem(service) ?? { type: 'suspects', service, after, limit },
+    ({ suspects, more }) => ({
+      suspects: suspects.map((one) => ({ ...one, instance: instanceMessage(one.instance) })),
+      nextAfter: more ? suspects.at(-1)!.instance.id : '',
+    }),
+  ),
   DropSuspects: change(
     ({ service, who, reason }) => ({ kind: 'dropSuspects', service, who, why: reason }),
     (delivery) => {

@@ -114,10 +114,15 @@ export function decodeInstance(node: TreeNode): Instance | undefined {
   return spec && instanceAt(spec, node);
 }
 
+type InstanceStat = Pick<
+  TreeNode['stat'],
+  'sequence' | 'modifyRevision' | 'createRevision' | 'ordinal' | 'incarnation'
+>;
+
 /** What a server says of itself, as it stands on the roll where its node is. */
 export function instanceAt(
   spec: Said,
-  { stat, override }: Pick<TreeNode, 'stat' | 'override'>,
+  { stat, override }: Pick<TreeNode, 'override'> & { readonly stat: InstanceStat },
 ): Instance {
   // By name: copied as a whole, an object with so many fields takes thirty times as long, and each reader of the roll pays for each instance.
   const { service, id, address, port, ports, protocol, basePath } = spec;

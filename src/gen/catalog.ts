@@ -33,7 +33,12 @@ export type Catalog = {
   readonly SetOverride: Method<SetOverrideRequest, SetOverrideResponse>;
   readonly LiftOverride: Method<LiftOverrideRequest, LiftOverrideResponse>;
   readonly Overrides: Method<OverridesRequest, OverridesResponse>;
-  /** An operator's word that the suspects of a service are gone: all of them leave the roll. */
+  /**
+   * The instances of a service that timed out and are still remembered, served or not. Instances
+   * that came back with a backup are not among them: Instances lists those.
+   */
+  readonly Suspects: Method<SuspectsRequest, SuspectsResponse>;
+  /** Ends all suspects of a service, served or not. */
   readonly DropSuspects: Method<DropSuspectsRequest, DropSuspectsResponse>;
   /** Why did it vanish: the last 50 registrations of a service that ended. */
   readonly Departures: Method<DeparturesRequest, DeparturesResponse>;
@@ -442,6 +447,43 @@ export interface DeregisterRequest {
 
 export interface DeregisterResponse {
   readonly revision: number;
+}
+
+export interface SuspectsRequest {
+  readonly service: string;
+  readonly consistency: number;
+  readonly floor: number;
+  /** 0 or anything above 1000 means 1000. A page of large instances holds fewer. */
+  readonly limit: number;
+  /** From `next_after`. */
+  readonly after: string;
+}
+
+/** An instance that timed out, and has not registered again. */
+export interface Suspect {
+  /**
+   * As it was before the timeout, with an operator's drain applied. `sequence`, `create_revision`
+   * and `ordinal` are 0 while it is not in the catalog.
+   */
+  readonly instance: Instance | undefined;
+  /** What timed out: session (also a lease or a TTL check), or probe. */
+  readonly source: string;
+  /** Whether callers are given it. */
+  readonly served: boolean;
+  /** Milliseconds since 1970, by the leader's clock. */
+  readonly timedOutAt: number;
+  /** The length of the timeout that ran out. */
+  readonly timeoutMs: number;
+  /** When it is forgotten, unless it registers again: milliseconds since 1970. */
+  readonly expiresAt: number;
+}
+
+export interface SuspectsResponse {
+  /** Sorted by id. Those that the caller may not read are left out. */
+  readonly suspects: readonly Suspect[];
+  readonly revision: number;
+  /** Not empty: more follow. */
+  readonly nextAfter: string;
 }
 
 export interface DropSuspectsRequest {

@@ -174,6 +174,9 @@ export interface Messages {
   StreamWatchResponse: sessions.StreamWatchResponse;
   SubscribeRequest: catalog.SubscribeRequest;
   SubscribeResponse: catalog.SubscribeResponse;
+  Suspect: catalog.Suspect;
+  SuspectsRequest: catalog.SuspectsRequest;
+  SuspectsResponse: catalog.SuspectsResponse;
   TransactRequest: tree.TransactRequest;
   TransactResponse: tree.TransactResponse;
   UpdateInstanceRequest: catalog.UpdateInstanceRequest;

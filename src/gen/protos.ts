@@ -298,6 +298,7 @@ service Catalog {
   rpc SetOverride(SetOverrideRequest) returns (SetOverrideResponse);
   rpc LiftOverride(LiftOverrideRequest) returns (LiftOverrideResponse);
   rpc Overrides(OverridesRequest) returns (OverridesResponse);
+  rpc Suspects(SuspectsRequest) returns (SuspectsResponse);
   rpc DropSuspects(DropSuspectsRequest) returns (DropSuspectsResponse);
   rpc Departures(DeparturesRequest) returns (DeparturesResponse);
   rpc Hold(HoldRequest) returns (stream HoldResponse);
@@ -560,6 +561,26 @@ message DeregisterRequest {
 }
 message DeregisterResponse {
   uint64 revision = 1;
+}
+message SuspectsRequest {
+  string service = 1;
+  Consistency consistency = 2;
+  uint64 floor = 3;
+  uint32 limit = 4;
+  string after = 5;
+}
+message Suspect {
+  Instance instance = 1;
+  string source = 2;
+  bool served = 3;
+  uint64 timed_out_at = 4;
+  uint32 timeout_ms = 5;
+  uint64 expires_at = 6;
+}
+message SuspectsResponse {
+  repeated Suspect suspects = 1;
+  uint64 revision = 2;
+  string next_after = 3;
 }
 message DropSuspectsRequest {
   string service = 1;

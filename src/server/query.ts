@@ -6,6 +6,7 @@ import type { NamespaceView } from '../tree/view.js';
 import type { AccessMode, NamedRule, Verb, Verdict } from '../types/access.js';
 import type { Register } from '../types/command.js';
 import type { Revision, SessionId } from '../types/ids.js';
+import type { RememberedSuspect } from '../types/instance.js';
 import type {
   AclEntry,
   Creation,
@@ -60,6 +61,8 @@ export type Query =
   | AboutService<'service'>
   /** `service` empty: of all. `after` is "service/id". */
   | (AboutService<'overrides'> & Page)
+  /** Sorted by id; `after` is an id. */
+  | (AboutService<'suspects'> & Page)
   /** `id` empty: of all that were in the service. */
   | (AboutService<'departures'> & { readonly id: string })
   /** Of all services, the latest first: those with this text in their id or address. */
@@ -149,6 +152,7 @@ export type Answer =
   | { readonly type: 'namespaces'; readonly namespaces: readonly NamespaceView[] }
   | { readonly type: 'service'; readonly service: ServiceView }
   | (Part & { readonly type: 'overrides'; readonly overrides: readonly OverrideOf[] })
+  | (Part & { readonly type: 'suspects'; readonly suspects: readonly RememberedSuspect[] })
   /** Oldest first. */
   | { readonly type: 'departures'; readonly departures: readonly Departure[] }
   | (Part & { readonly type: 'sessions'; readonly sessions: readonly SessionInfo[] })

@@ -1,10 +1,11 @@
 /** Read-only access to the instances and suspects of services, for the leader and for queries. */
-import { decodeInstance, decodeSpec, SERVICES_ROOT } from '../codec/instance.js';
+import { decodeInstance, decodeSpec, instanceAt, SERVICES_ROOT } from '../codec/instance.js';
 import type { SuspectRow } from '../codec/record-row.js';
 import { madeOnce } from '../types/groups.js';
-import type { Revision, SessionId } from '../types/ids.js';
+import { NO_INDEX, type Revision, type SessionId } from '../types/ids.js';
 import type { Instance } from '../types/instance.js';
 import { fullPath } from '../types/namespace.js';
+import { nameOf, parentPath } from '../types/path.js';
 import { isInstance, type NodeRecord } from './nodes.js';
 import { numberOf } from './row-store.js';
 import type { TreeState } from './state.js';
@@ -79,6 +80,20 @@ export class ServiceMembers {
         node !== undefined && (source === 'session' || this.#memberAt(node)?.suspect === true);
       return { ...this.#overridden(path, reportedBy(row)), path, row, timedOutAt: time, isListed };
     });
+  }
+
+  /** A suspect's instance as it was before the timeout, with an operator's drain applied. */
+  instanceOf({ path, data, revision, claimRevision }: SuspectRow): Instance {
+    const { nodes, overrides } = this.#state;
+    const spec = decodeSpec(nameOf(parentPath(path)!), nameOf(path), data)!;
+    const unlisted = { sequence: 0, createRevision: NO_INDEX, ordinal: 0 };
+    const stat = nodes.get(path)?.stat ?? {
+      ...unlisted,
+      modifyRevision: revision,
+      incarnation: claimRevision,
+    };
+    const override = overrides.get(path);
+    return instanceAt({ ...spec, suspect: true }, { stat, ...(override && { override }) });
   }
 
   /**

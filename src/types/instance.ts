@@ -104,6 +104,22 @@ export function isHealthy({ state, suspect }: Pick<Instance, 'state' | 'suspect'
   return state === 'UP' && suspect !== true;
 }
 
+/** An instance that timed out, and has not registered again. */
+export interface RememberedSuspect {
+  /** As it was before the timeout, with an operator's drain applied. */
+  readonly instance: Instance;
+  /** What timed out. A lease and a TTL check count as sessions. */
+  readonly source: 'session' | 'probe';
+  /** Whether callers are given it. */
+  readonly served: boolean;
+  /** Milliseconds since 1970, by the leader's clock. */
+  readonly timedOutAt: number;
+  /** The length of the timeout that ran out. */
+  readonly timeoutMs: number;
+  /** When it is forgotten, unless it registers again: milliseconds since 1970. */
+  readonly expiresAt: number;
+}
+
 /** Why an instance left. */
 export type LeaveReason =
   | 'closed'

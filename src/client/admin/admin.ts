@@ -2,12 +2,13 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { tokenProblem, tokenText } from '../../codec/token.js';
 import type * as wire from '../../gen/index.js';
-import { overrideFrom, splitReportFrom } from '../../rpc/convert.js';
+import { instanceFrom, overrideFrom, splitReportFrom } from '../../rpc/convert.js';
 import { services } from '../../rpc/definitions.js';
 import type { Outgoing } from '../../rpc/shapes.js';
 import { eventFrom } from '../../rpc/timeline.js';
 import type { AccessMode, RuleKind } from '../../types/access.js';
 import { RollcallError } from '../../types/errors.js';
+import type { RememberedSuspect } from '../../types/instance.js';
 import { asNamespace, boundNamespace } from '../../types/namespace.js';
 import { ROOT } from '../../types/path.js';
 import { checkObject, checkOptions } from '../core/checks.js';
@@ -28,6 +29,7 @@ export function adminCalls(questions: Questions, namespace: string): api.Admin {
     ...ofSessions(questions),
     ...ofServices(questions),
     ...ofOverrides(questions),
+    ...ofSuspects(questions),
     ...ofMembers(questions),
     ...ofQuotas(questions),
     ...ofThePast(questions),
@@ -97,9 +99,29 @@ const ofServices: CallsOf<'service' | 'setService'> = (questions) => ({
   },
 });
 
-type OfOverrides =
-  | ('drain' | 'takeOff' | 'undrain' | 'overrides')
-  | ('dropSuspects' | 'previewRegister');
+const ofSuspects: CallsOf<'suspects' | 'dropSuspects'> = (questions) => ({
+  async suspects(service, options = {}) {
+    checkOptions('admin read', options);
+    const found: RememberedSuspect[] = [];
+    for (let after = ''; ; ) {
+      const request = { service, ...questions.terms(options), after };
+      const page = await questions.read(services.Catalog.Suspects, request, options);
+      for (const { instance, source, ...times } of page.suspects) {
+        // Sources that a later version adds are passed on as they are.
+        const known = source as RememberedSuspect['source'];
+        found.push({ instance: instanceFrom(instance!), source: known, ...times });
+      }
+      if (page.nextAfter === '') return found;
+      after = page.nextAfter;
+    }
+  },
+  async dropSuspects(service, options = {}) {
+    checkOptions('admin act', options);
+    return questions.act(services.Catalog.DropSuspects, { service }, options);
+  },
+});
+
+type OfOverrides = 'drain' | 'takeOff' | 'undrain' | 'overrides' | 'previewRegister';
 
 const ofOverrides: CallsOf<OfOverrides> = (questions) => {
   const override =
@@ -116,10 +138,6 @@ const ofOverrides: CallsOf<OfOverrides> = (questions) => {
       checkOptions('admin act', options);
       const request = { service, id };
       return (await questions.act(services.Catalog.LiftOverride, request, options)).revision;
-    },
-    async dropSuspects(service, options = {}) {
-      checkOptions('admin act', options);
-      return questions.act(services.Catalog.DropSuspects, { service }, options);
     },
     async overrides(options = {}) {
       checkOptions('overrides', options);

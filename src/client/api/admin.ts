@@ -1,6 +1,6 @@
 /** What operators ask and do: sessions, services, overrides, the record of what happened. Types only. */
 import type * as wire from '../../gen/index.js';
-import type { InstanceSpec } from '../../types/instance.js';
+import type { InstanceSpec, RememberedSuspect } from '../../types/instance.js';
 import type { MemberAction } from '../../types/membership.js';
 import type { Override } from '../../types/node.js';
 import type { AuditAction, DepartureReason, ValueAction } from '../../types/record.js';
@@ -112,6 +112,8 @@ export interface Admin {
   takeOff(service: string, id: string, options?: OverrideOptions): Promise<RevisionNumber>;
   /** Undoes `drain` and `takeOff`. */
   undrain(service: string, id: string, options?: CallOptions & By): Promise<RevisionNumber>;
+  /** The instances of a service that timed out and are remembered, served or not, sorted by id. */
+  suspects(service: string, options?: CallOptions): Promise<readonly RememberedSuspect[]>;
   /**
    * Removes the suspects of a service: instances that timed out or were restored from a backup, and
    * have not registered since. They may register again.

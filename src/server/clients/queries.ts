@@ -3,15 +3,19 @@
  * elsewhere. What the asker may not read is left out of lists, and refused when it was asked for by name.
  */
 
+import { suspectTimeoutOf } from '../../codec/balancing-fields.js';
 import { instancePath, isInstancePath, SERVICES_ROOT, servicePath } from '../../codec/instance.js';
+import { permits } from '../../tree/access.js';
 import type { RecordedDeparture } from '../../tree/departures.js';
 import type { ChangesPage, ChangesRequest } from '../../tree/past.js';
+import type { SuspectInfo } from '../../tree/service-members.js';
 import type { Registrant } from '../../tree/state.js';
 import type { Tree } from '../../tree/tree.js';
 import type { NamedRule, Verb, Verdict } from '../../types/access.js';
 import { formatHostPort } from '../../types/address.js';
 import { unreachable } from '../../types/assert.js';
 import { NO_INDEX, NO_SESSION, type Revision } from '../../types/ids.js';
+import type { RememberedSuspect } from '../../types/instance.js';
 import { PAGE_BYTES_MAX, PAGE_NODES_MAX, WHOLE_ANSWER_BYTES_MAX } from '../../types/limits.js';
 import {
   fullName,
@@ -23,7 +27,7 @@ import {
   shownText,
 } from '../../types/namespace.js';
 import { NO_NAMES, type OverrideOf, READ, type TreeNode, WRITE } from '../../types/node.js';
-import { compareNames, parentPath, ROOT } from '../../types/path.js';
+import { compareNames, nameOf, parentPath, ROOT } from '../../types/path.js';
 import type { AuditAction, AuditEntry, Departure } from '../../types/record.js';
 import { NO_SETTINGS } from '../../types/settings.js';
 import type { Answer, PointRead, Query } from '../query.js';
@@ -175,6 +179,7 @@ const QUERIES: { readonly [Type in Query['type']]: Row<Of<Type>> } = {
       return { type: 'overrides', overrides: page.overrides.map(ofShownService), more: page.more };
     },
   },
+  suspects: { ...OF_SERVICE, answer: listSuspects },
   departures: {
     ...OF_SERVICE,
     lists: ({ service, id }) => {
@@ -361,6 +366,36 @@ function listServices(
     return { name, instances: count, expected, counts: counts.of(full), health: healthOf(full) };
   });
   return { type: 'services', services: shown, more };
+}
+
+function listSuspects(
+  tree: Tree,
+  { service, after, limit }: Of<'suspects'>,
+  { identities }: Asker,
+): Answer {
+  // An unlisted suspect has no node, so its row keeps the node's access list.
+  const isReadable = ({ path, row }: SuspectInfo) =>
+    tree.mayRead(path, identities) &&
+    (permits(row.acl, READ, identities) || tree.rights.isAdmin(identities, path));
+  const remaining = tree.members
+    .suspects(servicePath(service))
+    .map((suspect) => ({ id: nameOf(suspect.path), suspect }))
+    .filter(({ id }) => compareNames(id, after) > 0)
+    .sort((a, b) => compareNames(a.id, b.id));
+  const rememberMs = suspectTimeoutOf(tree.settings(service)?.settings.fields ?? {});
+  const suspects: RememberedSuspect[] = [];
+  let bytes = 0;
+  for (const { suspect } of remaining) {
+    if (!isReadable(suspect)) continue;
+    const { row, isListed: served, timedOutAt } = suspect;
+    bytes += row.data.length;
+    if (suspects.length === pageLimit(limit) || (bytes > PAGE_BYTES_MAX && suspects.length > 0))
+      return { type: 'suspects', suspects, more: true };
+    const { source, timeoutMs } = row;
+    const [instance, expiresAt] = [tree.members.instanceOf(row), timedOutAt + rememberMs];
+    suspects.push({ instance, source, served, timedOutAt, timeoutMs, expiresAt });
+  }
+  return { type: 'suspects', suspects, more: false };
 }
 
 function viewService(

@@ -86,6 +86,7 @@ const CALLS: readonly (readonly [string, object, Asked])[] = [
   ['Catalog.SetOverride', Catalog.SetOverride, (name) => ({ ...one(name), action: 'drain' })],
   ['Catalog.LiftOverride', Catalog.LiftOverride, one],
   ['Catalog.Overrides', Catalog.Overrides, of],
+  ['Catalog.Suspects', Catalog.Suspects, of],
   ['Catalog.Departures', Catalog.Departures, of],
   ['Catalog.Departures of an instance', Catalog.Departures, (name) => ({ ...of(name), id: 'b' })],
   ['Catalog.Deregister', Catalog.Deregister, one],

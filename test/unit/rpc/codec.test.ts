@@ -95,6 +95,7 @@ describe('service definitions', () => {
       'SetOverride',
       'LiftOverride',
       'Overrides',
+      'Suspects',
       'DropSuspects',
       'Departures',
       'Hold',

@@ -18,6 +18,7 @@ describe('a read', () => {
     { type: 'service', service: 'web' },
     { type: 'departures', service: 'web', id: '' },
     { type: 'departures', service: 'web', id: 'x' },
+    { type: 'suspects', service: 'web', after: '', limit: 0 },
     { type: 'overrides', service: 'web', after: '', limit: 0 },
   ];
 

@@ -114,6 +114,7 @@ const QUERIES: Examples<Query, 'type'> = {
   services: { type: 'services', ...PAGE },
   service: { type: 'service', service: 'web' },
   overrides: { type: 'overrides', service: '', ...PAGE },
+  suspects: { type: 'suspects', service: 'web', after: '', limit: 0 },
   departures: { type: 'departures', service: 'web', id: '' },
   left: { type: 'left', find: '' },
   sessions: { type: 'sessions', after: NONE, limit: 0 },

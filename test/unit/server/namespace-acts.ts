@@ -89,6 +89,7 @@ const query: fc.Arbitrary<Query> = fc.oneof(
   fc.constantFrom('', '/', '/a').map((prefix) => ({ type: 'owned', prefix }) as const),
   service.map((of) => ({ type: 'instances', service: of, after: undefined, limit: 0 }) as const),
   service.map((of) => ({ type: 'service', service: of }) as const),
+  service.map((of) => ({ type: 'suspects', service: of, after: '', limit: 0 }) as const),
   service.map((of) => ({ type: 'departures', service: of, id: '' }) as const),
   fc
     .constantFrom('', 'web')

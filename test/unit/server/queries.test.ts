@@ -1,23 +1,33 @@
 /** Every question about the state, its pages, and what it answers when there is nothing. */
 
 import { describe, expect, it } from 'vitest';
+import { encodeInstance } from '../../../src/codec/instance.js';
 import { evaluate } from '../../../src/server/clients/queries.js';
 import type { Answer, Query } from '../../../src/server/query.js';
+import type { CommandBody } from '../../../src/types/command.js';
+import { asTerm } from '../../../src/types/ids.js';
 import {
   NODE_DATA_BYTES_MAX,
+  PAGE_BYTES_MAX,
   PAGE_NODES_MAX,
   POINT_READS_MAX,
+  SUSPECT_TIMEOUT_MS_DEFAULT,
   WHOLE_ANSWER_BYTES_MAX,
 } from '../../../src/types/limits.js';
+import { rootOf } from '../../../src/types/namespace.js';
+import { spec } from '../../support/instance.js';
 import { textsOf } from '../../support/names.js';
 import { healthOf } from '../../support/summary.js';
 import {
+  type Asking,
   bytes,
   create,
   Driver,
+  openBody,
   register,
   remove,
   set,
+  setAcl,
   setQuota,
 } from '../../support/tree/driver.js';
 import { openGate } from './open-gate.js';
@@ -305,5 +315,74 @@ describe('a list for operators', () => {
       }
       expect(seen).toEqual(entries);
     }
+  });
+});
+
+describe('the suspects query', () => {
+  const query = { type: 'suspects', service: 'web', after: '', limit: 0 } as const;
+
+  function timeOut(driver: Driver, bodies: readonly CommandBody[], asking: Asking = {}) {
+    const opened = driver.ask(openBody(), asking);
+    if (opened.type !== 'attached') throw new Error('no session');
+    const { session } = opened;
+    for (const body of bodies) driver.apply(body, { session, epoch: 1, ...asking });
+    const { epoch, lastRevision } = driver.tree.session(session)!;
+    const expired = { session, epoch, lastRevision, term: asTerm(1) };
+    driver.apply({ kind: 'expireSession', ...expired, cause: 'expiry', suspects: 'unlisted' });
+  }
+
+  function ids(driver: Driver, asker: object, page: object = {}) {
+    const answer = evaluate(driver.tree, { ...query, ...page }, { ...nobody, ...asker });
+    if (answer.type !== 'suspects') return answer.type;
+    return `${answer.suspects.map(({ instance }) => instance.id)}${answer.more ? ' more' : ''}`;
+  }
+
+  it('returns pages sorted by id, with the times of each suspect', () => {
+    const { driver, ask } = begin();
+    timeOut(
+      driver,
+      ['c', 'a', 'b'].map((id, i) => register('web', id, { port: i + 1 })),
+    );
+    expect(ids(driver, {}, { limit: 2 })).toBe('a,b more');
+    expect(ids(driver, {}, { limit: 1, after: 'b' })).toBe('c');
+    expect(ask<'suspects'>(query).suspects[0]).toMatchObject({
+      instance: { service: 'web', id: 'a', port: 2, state: 'UP', suspect: true },
+      source: 'session',
+      served: false,
+      timedOutAt: driver.time,
+      timeoutMs: 10_000,
+      expiresAt: driver.time + SUSPECT_TIMEOUT_MS_DEFAULT,
+    });
+  });
+
+  it('ends a page at the byte limit', () => {
+    const { driver, ask } = begin();
+    const tags = { large: 'x'.repeat(NODE_DATA_BYTES_MAX / 2) };
+    const count = Math.ceil(PAGE_BYTES_MAX / tags.large.length) + 1;
+    const large = (i: number) =>
+      register('web', `i${i}`, { port: i + 1, data: encodeInstance(spec({ port: i + 1, tags })) });
+    timeOut(
+      driver,
+      Array.from({ length: count }, (_, i) => large(i)),
+    );
+    expect(ask<'suspects'>(query).more).toBe(true);
+  });
+
+  it('hides an unlisted suspect from a caller that its access list excluded', () => {
+    const { driver } = begin();
+    const closed = setAcl('/services/web/b', [{ scheme: 'user', id: 'ann', permissions: 31 }]);
+    timeOut(driver, [register('web', 'a', { port: 1 }), register('web', 'b', { port: 2 }), closed]);
+    expect(ids(driver, {}, { limit: 1 })).toBe('a');
+    expect(ids(driver, { identities: ['user:ann'] })).toBe('a,b');
+  });
+
+  it('returns only the suspects of the namespace of the caller', () => {
+    const { driver } = begin();
+    driver.apply({ kind: 'createNamespace', name: 'staging', who: 'ann', why: '' });
+    timeOut(driver, [register('web', 'a')], { namespace: 'staging' });
+    expect(ids(driver, {})).toBe('');
+    expect(evaluate(driver.tree, query, { ...nobody, root: rootOf('staging') })).toMatchObject({
+      suspects: [{ instance: { service: 'web', id: 'a' } }],
+    });
   });
 });
