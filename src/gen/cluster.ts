@@ -244,7 +244,7 @@ export interface Share {
 export interface CrowdEvent {
   /**
    * joined; lost: without a word; left: by themselves or by somebody's hand; replaced: by other registrations; suspect:
-   * silent with too many others, so that they stay on the roll.
+   * timed out, and served as a last resort.
    */
   readonly movement: string;
   /** Of the last of them, milliseconds since 1970. */

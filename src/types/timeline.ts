@@ -4,8 +4,9 @@ import type { LogLine } from './recent-log.js';
 import type { DepartureReason } from './record.js';
 
 /**
- * joined: registered anew. lost: without a word, by grace or expiry. left: by themselves or by somebody's hand. replaced:
- * another registration took their places. suspect: fell silent with too many others, and stay on the roll.
+ * joined: registered, also as a suspect that came back. lost: disconnected or expired. left:
+ * deregistered or revoked. replaced: another registration took the id. suspect: timed out, and
+ * served as a last resort.
  */
 export type Movement = 'joined' | 'lost' | 'left' | 'replaced' | 'suspect';
 

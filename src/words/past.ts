@@ -344,7 +344,7 @@ function servicesOf({ shares, sample }: CrowdEvent): string[] | undefined {
 }
 
 function stayedOf({ shares, revision }: CrowdEvent, instances: readonly Instance[]): Share[] {
-  const before = instances.filter(({ createRevision }) => createRevision < revision);
+  const before = instances.filter((one) => one.createRevision < revision && !one.suspect);
   return shares.flatMap(({ trait, value }) => {
     if (!(trait in SHOWN)) return [];
     const read = SHOWN[trait as keyof typeof SHOWN];

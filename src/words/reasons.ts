@@ -3,6 +3,7 @@
  * without words does not compile. Pure.
  */
 import type { DepartureView } from '../client/index.js';
+import { SUSPECT_TIMEOUT_MS_MAX } from '../types/limits.js';
 import { describeSession, place } from './names.js';
 import { describeDuration } from './sizes.js';
 
@@ -32,8 +33,10 @@ const WORDS: Readonly<Record<Reason, Words>> = {
   },
   expired: {
     says: (d) =>
-      `its session ${describeSession(d.session)} expired: no sign of life for ` +
-      `${describeDuration(d.sessionTimeoutMs)}${through(d)}`,
+      wasServedSuspect(d)
+        ? 'it had timed out, was served as a suspect, and did not register again'
+        : `its session ${describeSession(d.session)} expired: no sign of life for ` +
+          `${describeDuration(d.sessionTimeoutMs)}${through(d)}`,
     advice: (d) =>
       `its process, machine or network was stuck: look at ${place(d)} for long pauses (a ` +
       'stopped process, garbage collection, a suspended machine) or a broken network; a longer ' +
@@ -59,7 +62,7 @@ const WORDS: Readonly<Record<Reason, Words>> = {
   replaced: {
     says: (d) =>
       isItself(d)
-        ? 'it registered anew from the same address and port'
+        ? `it registered anew from the same address and port${wasServedSuspect(d) ? ', while it was served as a suspect' : ''}`
         : `another registration${d.who === '' ? '' : ` (at ${d.who})`} took its id`,
     advice: (d) =>
       isItself(d)
@@ -73,6 +76,11 @@ const WORDS: Readonly<Record<Reason, Words>> = {
       'instances that joined after the backup have to register again: restart those that do not',
   },
 };
+
+/** A served suspect belongs to a placeholder session, whose timeout no client can ask for. */
+function wasServedSuspect({ sessionTimeoutMs }: DepartureView): boolean {
+  return sessionTimeoutMs === SUSPECT_TIMEOUT_MS_MAX;
+}
 
 /** As after a restart, or a session that was lost: nobody else took the place. */
 function isItself(departure: DepartureView): boolean {

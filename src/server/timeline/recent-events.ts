@@ -57,8 +57,8 @@ export class RecentEvents {
     if (applied === undefined) return;
     this.#seen = applied.revision;
     for (const event of events) {
-      if (isDoubted(event)) this.#add('suspect', this.#joiner(event, time));
-      else if (isJoin(event)) this.#add('joined', this.#joiner(event, time));
+      if (isSuspectListed(event)) this.#add('suspect', this.#joiner(event, time));
+      else if (isJoin(event) || isReclaim(event)) this.#add('joined', this.#joiner(event, time));
     }
     if (left !== undefined) for (const one of left) this.#leave(one);
   }
@@ -112,6 +112,8 @@ export class RecentEvents {
 
   #leave({ node, owner, leave, data }: Leaving): void {
     if (rootAbove(node.path) !== ROOT) return;
+    // A suspect that registers again has come back: nothing was replaced.
+    if (leave.cause === 'takeover' && owner?.keeping === 'loss') return;
     const service = nameOf(node.parent!.path);
     const id = nameOf(node.path);
     const reason = DEPARTURE_REASONS[leave.cause];
@@ -160,9 +162,15 @@ function traitsOf(service: string, id: string, data: Uint8Array): Traits {
 /** "/services/web/a" in parts. */
 const INSTANCE_DEPTH = 4;
 
-/** It fell silent with too many others, and stays; or comes back, for it had left before that was known. */
-function isDoubted({ type, cause, path }: TreeEvent): boolean {
-  return cause === 'loss' && type !== 'deleted' && isWithin(path, SERVICES_ROOT);
+/** The same cause also ends a listing: by a deletion, or by state DOWN after a probe timeout. */
+function isSuspectListed({ type, cause, path, data }: TreeEvent): boolean {
+  if (cause !== 'loss' || type === 'deleted' || !isWithin(path, SERVICES_ROOT)) return false;
+  return decodeSpec('', '', data)?.suspect === true;
+}
+
+/** A listed suspect registered again. An unlisted one has no node, and joins like any instance. */
+function isReclaim({ cause, path }: TreeEvent): boolean {
+  return cause === 'reclaim' && isWithin(path, SERVICES_ROOT);
 }
 
 /** Of an instance that was not on the roll. A node that holds nothing yet is no news. */

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { encodeInstance } from '../../../../src/codec/instance.js';
 import { wholeSpec } from '../../../../src/roll/spec.js';
 import { Leavers, RecentEvents } from '../../../../src/server/timeline/recent-events.js';
+import { asTerm } from '../../../../src/types/ids.js';
 import { TIMELINE_CROWDS_MAX, TIMELINE_LEAVERS_MAX } from '../../../../src/types/limits.js';
 import type { CrowdEvent, Share } from '../../../../src/types/timeline.js';
 import { Driver, register, remove, START } from '../../../support/tree/driver.js';
@@ -177,4 +178,36 @@ test('changes of the leader are kept with how long there was none', () => {
     { type: 'leader', time: START + 5_000, term: 2, leader: '', withoutMs: 0 },
     { type: 'leader', time: START + 5_900, term: 3, leader: 'r2', withoutMs: 900 },
   ]);
+});
+
+function withSession() {
+  const setting = new Setting();
+  const { driver, recent } = setting;
+  const session = driver.open();
+  driver.apply(register('web', 'a'), { session, epoch: 1 });
+  const apply = (...entry: Parameters<Driver['apply']>) =>
+    recent.applied(driver.apply(...entry), driver.time);
+  const counts = () => setting.crowds().map(({ type, count }) => `${type} ${count}`);
+  return { driver, session, apply, counts };
+}
+
+test('a served suspect that registers again is reported as joined, not as replaced', () => {
+  const { driver, session, apply, counts } = withSession();
+  const { epoch, lastRevision } = driver.tree.session(session)!;
+  const expired = { session, epoch, lastRevision, term: asTerm(1) };
+  apply({ kind: 'expireSession', ...expired, cause: 'expiry', suspects: 'listed' });
+  apply(register('web', 'a'), { session: driver.open(), epoch: 1 });
+  expect(counts()).toEqual(['suspect 1', 'joined 1']);
+});
+
+test('a probe suspect that turns DOWN is not reported as a suspect again', () => {
+  const { driver, session, apply, counts } = withSession();
+  apply(
+    { kind: 'reportTimeout', service: 'web', id: 'a', timeoutMs: 10_000 },
+    { session, epoch: 1 },
+  );
+  const { revision } = driver.tree;
+  apply({ kind: 'updateSuspect', path: '/services/web/a', revision, action: 'unlist' });
+  expect(driver.tree.members.suspects('/services/web')).toMatchObject([{ isListed: false }]);
+  expect(counts()).toEqual(['suspect 1']);
 });
