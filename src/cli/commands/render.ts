@@ -9,9 +9,10 @@ import { leaveInitToShell, untilSignal } from '../wrapped/signals.js';
 
 const LANGUAGE = `
 A template is a text with Mustache tags. What stands between {{#service web}} and {{/service web}} is written for
-each server of web that is UP; what stands between {{^service web}} and {{/service web}}, when nobody is
-registered. If servers are registered and none is UP, all are written. Each server has id, sequence, address, port,
-hostPort, url, protocol, basePath, weight (1 to 256), zone, state, tags.NAME and ports.NAME, as in {{address}}.
+each server of web that receives traffic; what stands between {{^service web}} and {{/service web}}, when none does.
+A drained, starting or DOWN server is never written. Each server has id, sequence, address, ip (empty for a host
+name), port, hostPort, url, protocol, basePath, weight (1 to 256), zone, state, suspect (true if it timed out and is
+served as a last resort), tags.NAME and ports.NAME, as in {{address}}.
 Characters that could begin another line or directive are written as _; {{{tags.NAME}}} writes them as they are.
 
 Ready templates are in cluster/render of this package: nginx, haproxy, envoy and hosts. Copy one, and replace web.

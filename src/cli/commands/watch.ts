@@ -30,8 +30,9 @@ Reasons of a leave:
 const HOOKS = `
 With --exec a command runs for the current list, then after every change: one run at a time; changes during a
 run lead to one more run for the latest state. Its environment has ROLLCALL_EVENT (snapshot, join, change,
-leave, or changes for several at once), ROLLCALL_SERVICE, ROLLCALL_ID, ROLLCALL_REASON, ROLLCALL_REVISION,
-ROLLCALL_INSTANCES (JSON) and ROLLCALL_URLS (of those that are UP, separated by spaces); its standard input
+leave, split when a split changed the URLs, or changes for several at once), ROLLCALL_SERVICE, ROLLCALL_ID,
+ROLLCALL_REASON, ROLLCALL_REVISION, ROLLCALL_INSTANCES (JSON) and ROLLCALL_URLS (of those that receive traffic,
+separated by spaces: splits and weights of 0 are applied, and suspects are a last resort); its standard input
 has all of it as JSON. Lists above 120 KiB are on standard input only. A run that fails is reported and the
 watch goes on. A run that takes longer than --exec-timeout is killed with its children. The list is empty only
 if the cluster confirmed it, never because a connection was lost. On Ctrl-C or SIGTERM this command waits for

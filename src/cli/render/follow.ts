@@ -3,20 +3,18 @@
  * nobody knows whether an earlier process got that far. Whatever fails is told and tried again, until it succeeds.
  */
 import { readFile, stat } from 'node:fs/promises';
-import { isDeepStrictEqual } from 'node:util';
 import type { Client, Instance } from '../../client/index.js';
-import { servicePath } from '../../codec/instance.js';
 import { maybe, writeWhole } from '../../folders/write.js';
-import { splitOf, weighted } from '../../roll/split.js';
-import { settingsOf } from '../../roll/view.js';
+import { route } from '../../roll/routing.js';
 import { systemTime } from '../../time/system.js';
 import { within } from '../../time/waiting.js';
 import type { Split } from '../../types/split.js';
 import { describeCause, Failure } from '../errors.js';
 import { hintService } from '../near/lookup.js';
-import { note, writeBytes } from '../output.js';
+import { note, printable, writeBytes } from '../output.js';
 import { changesOf, describeFailedHook, latestOf, runHook } from '../watch/hooks.js';
-import { serversOf, type Template } from './template.js';
+import { splitChangesOf } from '../watch/splits.js';
+import { isWritable, serversOf, type Template } from './template.js';
 
 export interface Rendering {
   readonly template: Template;
@@ -83,30 +81,36 @@ export async function keepRendered(
 
 /** The same lists after each change of how two versions share the users of one service. */
 async function* splitsWith(client: Client, service: string, lists: Lists, signal: AbortSignal) {
-  const { splits } = lists;
-  for await (const event of client.watch(servicePath(service), { signal })) {
-    if (event.type !== 'snapshot' && event.type !== 'change') continue;
-    // A service that is gone has no servers either: its last settings do no harm.
-    const node = event.type === 'snapshot' ? event.nodes[0] : event.changes.at(-1)?.node;
-    const split = splitOf(settingsOf(node));
-    if (splits.has(service) && isDeepStrictEqual(splits.get(service), split)) continue;
-    splits.set(service, split);
+  for await (const { split } of splitChangesOf(client, service, signal)) {
+    lists.splits.set(service, split);
     yield lists;
   }
 }
 
 /** The same lists after each change of one service. */
 async function* instancesWith(client: Client, service: string, lists: Lists, signal: AbortSignal) {
+  let reported: ReadonlySet<string> = new Set();
   for await (const { event, instances } of changesOf(client, service, signal)) {
     if (event.more === true) continue;
-    if (instances.length === 0) {
-      note(`rollcall: nobody is registered as ${service}: files are written without it`);
-      // Who has left was there: only a name that never was may be mistyped.
-      if (event.type === 'snapshot') await hintService(client, service);
-    }
+    const warnings = warningsOf(service, instances);
+    for (const warning of warnings)
+      if (!reported.has(warning)) note(printable(`rollcall: ${warning}`));
+    reported = new Set(warnings);
+    // Only a name that never had an instance may be mistyped.
+    if (instances.length === 0 && event.type === 'snapshot') await hintService(client, service);
     lists.instances.set(service, instances);
     yield lists;
   }
+}
+
+function warningsOf(service: string, instances: readonly Instance[]): string[] {
+  if (instances.length === 0)
+    return [`nobody is registered as ${service}: files are written without it`];
+  const warnings = instances
+    .filter((instance) => !isWritable(instance))
+    .map(({ id, address }) => `${service}/${id} is left out: "${address}" is not a host name`);
+  if (route(instances.filter(isWritable)).endpoints.length > 0) return warnings;
+  return [...warnings, `no instance of ${service} is UP: files are written without it`];
 }
 
 class Renderer {
@@ -122,7 +126,7 @@ class Renderer {
   /** Answers what failed and may succeed later. Rejects when a file cannot even be written at first. */
   async render({ instances, splits }: Lists): Promise<string | undefined> {
     const called = [...instances].map(([name, all]) => {
-      return [name, serversOf(weighted(all, splits.get(name)))] as const;
+      return [name, serversOf(all, splits.get(name))] as const;
     });
     const servers = new Map(called);
     try {

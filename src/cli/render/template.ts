@@ -5,10 +5,12 @@
 
 import type { TemplateSpans } from 'mustache';
 import Mustache from 'mustache';
-import { formatHostPort } from '../../types/address.js';
+import { effectiveEndpoints } from '../../roll/routing.js';
+import { formatHostPort, parseIp } from '../../types/address.js';
 import type { Instance } from '../../types/instance.js';
 import { describeNear, nearNames } from '../../types/near.js';
 import { nameProblem } from '../../types/path.js';
+import type { Split } from '../../types/split.js';
 
 type Servers = ReadonlyMap<string, readonly Server[]>;
 
@@ -91,6 +93,8 @@ interface Server {
   /** Unique in its service, and a number: a name that every program accepts. */
   readonly sequence: number;
   readonly address: string;
+  /** The address if it is an IP address, otherwise empty: for programs that take no host names. */
+  readonly ip: string;
   readonly port: number;
   /** With brackets around IPv6. */
   readonly hostPort: string;
@@ -101,6 +105,8 @@ interface Server {
   readonly weight: number;
   readonly zone: string;
   readonly state: string;
+  /** It may be dead, and is served as a last resort. */
+  readonly suspect: boolean;
   readonly tags: Readonly<Record<string, string>>;
   readonly ports: Readonly<Record<string, number>>;
 }
@@ -110,6 +116,7 @@ const FIELDS: readonly string[] = [
   'id',
   'sequence',
   'address',
+  'ip',
   'port',
   'hostPort',
   'url',
@@ -118,21 +125,23 @@ const FIELDS: readonly string[] = [
   'weight',
   'zone',
   'state',
+  'suspect',
 ] satisfies (keyof Server)[];
 
 /** HAProxy takes no more. */
 const WEIGHT_MAX = 256;
 
-/**
- * Those that are to get requests, in the order of joining: the ones that are UP, or all when none is, for then a wrong health check is
- * likelier than the end of everything. Weights of 0 count when all have them.
- */
-export function serversOf(instances: readonly Instance[]): Server[] {
-  const up = instances.filter(({ state }) => state === 'UP');
-  const known = up.length > 0 ? up : instances;
-  const wanted = known.filter(({ weight }) => weight > 0);
-  const places = joined(wanted.length > 0 ? wanted : known);
-  const most = Math.max(...places.map(({ weight }) => weight));
+const HOST_NAME = /^[\w-]+(\.[\w-]+)*\.?$/;
+
+/** A proxy refuses the whole file if one address in it is neither a host name nor an IP address. */
+export function isWritable({ address }: Pick<Instance, 'address'>): boolean {
+  return HOST_NAME.test(address) || parseIp(address) !== undefined;
+}
+
+/** The endpoints of a service, in the order of joining. Empty if no instance may get traffic. */
+export function serversOf(instances: readonly Instance[], split?: Split): Server[] {
+  const places = joined(effectiveEndpoints(instances.filter(isWritable), split));
+  const most = places.reduce((largest, { weight }) => Math.max(largest, weight), 0);
   const scale = most > WEIGHT_MAX ? WEIGHT_MAX / most : 1;
   return places.map((place) => serverOf(place, Math.max(1, Math.round(place.weight * scale))));
 }
@@ -143,17 +152,20 @@ function joined(instances: readonly Instance[]): Instance[] {
   for (const instance of instances) {
     const place = formatHostPort(instance.address, instance.port);
     const first = places.get(place);
-    places.set(place, first ? { ...first, weight: first.weight + instance.weight } : instance);
+    const shown = first === undefined || (first.suspect && !instance.suspect) ? instance : first;
+    places.set(place, { ...shown, weight: (first?.weight ?? 0) + instance.weight });
   }
   return [...places.values()];
 }
 
 function serverOf(instance: Instance, weight: number): Server {
   const { id, sequence, address, port, url, protocol, basePath, zone, state } = instance;
-  const place = { address, port, hostPort: formatHostPort(address, port), url };
+  const ip = parseIp(address) === undefined ? '' : address;
+  const suspect = instance.suspect === true;
+  const place = { address, ip, port, hostPort: formatHostPort(address, port), url };
   const tags = fieldsOf(instance.tags);
   const ports = fieldsOf(instance.ports);
-  return { id, sequence, ...place, protocol, basePath, weight, zone, state, tags, ports };
+  return { id, sequence, ...place, protocol, basePath, weight, zone, state, suspect, tags, ports };
 }
 
 /** Templates find what was said, and nothing that every object has. */

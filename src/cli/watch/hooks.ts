@@ -5,17 +5,21 @@
  * what the watch buffers; past that the watch itself starts again with a marked snapshot.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
 import type { Client, Instance, RollEvent } from '../../client/index.js';
+import { effectiveEndpoints } from '../../roll/routing.js';
 import { RollList } from '../../roll/view.js';
 import { systemTime } from '../../time/system.js';
 import { within } from '../../time/waiting.js';
 import { HOOK_MS_DEFAULT, HOOK_VARIABLE_BYTES_MAX } from '../../types/client-limits.js';
 import { isRollcallError } from '../../types/errors.js';
+import type { Split } from '../../types/split.js';
 import { describeDuration } from '../../words/sizes.js';
 import { EXIT } from '../errors.js';
 import { note } from '../output.js';
 import { type InstanceRow, instanceRow } from '../rows.js';
 import { type GuardedCommand, startGuarded } from '../wrapped/run.js';
+import { mergeByRevision, type SplitChange, splitChangesOf } from './splits.js';
 
 export interface Hooks {
   readonly command?: HookCommand | undefined;
@@ -34,7 +38,7 @@ export async function runHooks(
   signal: AbortSignal,
 ): Promise<void> {
   const { command, webhook } = hooks;
-  const changes = () => changesOf(client, service, signal);
+  const changes = () => routedChangesOf(client, service, signal);
   const running: Promise<void>[] = [];
   if (command !== undefined) {
     const notices = hooks.each
@@ -46,7 +50,35 @@ export async function runHooks(
   await Promise.all(running);
 }
 
-type Changes = ReturnType<typeof changesOf>;
+/** A change of the instances or of the split, with both as they are after it. */
+interface RoutedChange extends Omit<Change, 'event'> {
+  readonly event: Change['event'] | SplitChange['event'];
+  readonly split?: Split | undefined;
+}
+
+type Changes = AsyncIterable<RoutedChange>;
+
+/** Like `changesOf`, and also yields each change of the split that changes the URLs to call. */
+async function* routedChangesOf(client: Client, service: string, signal: AbortSignal): Changes {
+  const splits = splitChangesOf(client, service, signal);
+  const first = await splits.next();
+  if (first.done) return;
+  let { split } = first.value;
+  let last: Change | undefined;
+  const changes = changesOf(client, service, signal);
+  for await (const change of mergeByRevision<Change | SplitChange>(changes, splits)) {
+    if ('instances' in change) {
+      last = change;
+      yield { ...change, split };
+      continue;
+    }
+    const before = split;
+    ({ split } = change);
+    if (last === undefined || last.event.more === true) continue;
+    if (!isDeepStrictEqual(urlsOf(last.instances, before), urlsOf(last.instances, split)))
+      yield { ...last, ...change };
+  }
+}
 
 async function* eachNotice(service: string, changes: Changes): AsyncGenerator<Notice> {
   for await (const change of changes) yield noticeOf(service, change);
@@ -57,7 +89,7 @@ async function* latestNotices(
   { debounceMs }: Hooks,
   changes: Changes,
 ): AsyncGenerator<Notice> {
-  const isWhole = ({ event }: Change): boolean => event.more !== true;
+  const isWhole = ({ event }: RoutedChange): boolean => event.more !== true;
   for await (const { value, isMerged } of latestOf([changes], debounceMs, isWhole)) {
     // A list that is whole by itself says more than that there were several changes.
     const isOne = !isMerged || value.event.type === 'snapshot';
@@ -369,7 +401,7 @@ function after(list: RollList, event: Movement): RollList {
  */
 export interface Notice {
   /** `changes`: several at once, of which the list is the outcome. */
-  readonly type: Movement['type'] | 'changes';
+  readonly type: RoutedChange['event']['type'] | 'changes';
   readonly time: string;
   readonly revision: number;
   readonly service: string;
@@ -381,9 +413,12 @@ export interface Notice {
   readonly reason?: string;
   /** After it, in the order of joining, whatever their state. */
   readonly instances: readonly InstanceRow[];
+  /** The URLs that receive traffic after it. */
+  readonly urls: readonly string[];
 }
 
-export function noticeOf(service: string, { event, history, instances }: Change): Notice {
+export function noticeOf(service: string, change: RoutedChange): Notice {
+  const { event, history, instances, split } = change;
   const { type, revision, marked } = event;
   return {
     type,
@@ -392,17 +427,18 @@ export function noticeOf(service: string, { event, history, instances }: Change)
     service,
     ...(history ? { history } : {}),
     ...(marked ? { marked } : {}),
-    ...(event.type === 'snapshot' ? {} : { instance: instanceRow(event.instance) }),
+    ...('instance' in event ? { instance: instanceRow(event.instance) } : {}),
     ...(event.type === 'leave' ? { reason: event.reason } : {}),
     instances: instances.map(instanceRow),
+    urls: urlsOf(instances, split),
   };
 }
 
 /** Of several changes only the outcome counts. */
-export function mergedNotice(service: string, latest: Change): Notice {
-  const { time, revision, history, instances } = noticeOf(service, latest);
+export function mergedNotice(service: string, latest: RoutedChange): Notice {
+  const { time, revision, history, instances, urls } = noticeOf(service, latest);
   const whose = history === undefined ? {} : { history };
-  return { type: 'changes', time, revision, service, ...whose, instances };
+  return { type: 'changes', time, revision, service, ...whose, instances, urls };
 }
 
 /** "join web/blue, rev 118". */
@@ -420,7 +456,7 @@ export function noticeVariables(notice: Notice): Record<string, string | undefin
     ROLLCALL_REASON: notice.reason ?? '',
     ROLLCALL_REVISION: String(notice.revision),
     ROLLCALL_INSTANCES: unlessTooLong(JSON.stringify(notice.instances)),
-    ROLLCALL_URLS: unlessTooLong(urlsOf(notice.instances).join(' ')),
+    ROLLCALL_URLS: unlessTooLong(notice.urls.join(' ')),
   };
 }
 
@@ -429,12 +465,13 @@ function unlessTooLong(text: string): string | undefined {
 }
 
 /**
- * Of those that are UP, each once: workers that share a port are one server to whoever connects to it. One that a
- * shell would split in two is none that a client could use either.
+ * The URLs of the endpoints, for a reader that takes no weights. Workers that share a port count
+ * once. A URL that a shell would split is left out: no client could use it either.
  */
-export function urlsOf(instances: readonly Pick<Instance, 'url' | 'state'>[]): string[] {
-  const usable = instances.filter(({ state, url }) => state === 'UP' && !/[\s\p{Cc}]/u.test(url));
-  return [...new Set(usable.map(({ url }) => url))];
+export function urlsOf(instances: readonly Instance[], split?: Split): string[] {
+  const usable = instances.filter(({ url }) => !/[\s\p{Cc}]/u.test(url));
+  const endpoints = effectiveEndpoints(usable, split, { maxWeight: 'none' });
+  return [...new Set(endpoints.map(({ url }) => url))];
 }
 
 /** The words of a command line, run as they are. A text goes through the shell. */

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { Registration } from '../../../src/client/index.js';
+import { fieldsOf } from '../../../src/roll/split.js';
 import { httpServer } from '../../support/cli/check/servers.js';
 import { withOneMember } from '../../support/one-member.js';
 
@@ -62,6 +63,23 @@ describe('a command', () => {
     await expect.poll(runs, PATIENCE).toHaveLength(4);
     const then = [`join a  [${url(1)}]`, 'change a  []', 'leave a closed []'];
     expect(runs().slice(1)).toEqual(then);
+  });
+
+  it('runs with the new URLs when a split moves the traffic', async () => {
+    const tagged = (version: number) => ({ id: `v${version}`, tags: { version: `${version}` } });
+    for (const version of [7, 8])
+      await rig.client.register('split', place(version), tagged(version));
+    const setWeight = (weight: number) => {
+      const fields = fieldsOf({ tag: 'version', value: '8', weight, seed: 's' });
+      return rig.client.admin.setService('split', { fields });
+    };
+    await setWeight(0);
+    processes.start('watch', 'split', '--exec', noting());
+    await expect.poll(runs, PATIENCE).toEqual([`snapshot   [${url(7)}]`]);
+    // At 5 % a list without weights stays the same, so the command does not run.
+    await setWeight(5);
+    await setWeight(100);
+    await expect.poll(runs, PATIENCE).toEqual([`snapshot   [${url(7)}]`, `split   [${url(8)}]`]);
   });
 
   it('runs once for all that changed while it ran, and knows the outcome', async () => {

@@ -14,6 +14,7 @@ const NOTICE: Notice = {
   service: 'web',
   instance: instanceRow(instance()),
   instances: [instanceRow(instance())],
+  urls: [],
 };
 const TOLD = inputOf(NOTICE);
 

@@ -14,6 +14,7 @@ const NOTICE: Notice = {
   service: 'web',
   instance: instanceRow(instance()),
   instances: [],
+  urls: [],
 };
 const FAST: WebhookTiming = { timeoutMs: 150, tries: 4, pauseMs: 1, pauseMsMax: 4 };
 

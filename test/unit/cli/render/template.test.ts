@@ -3,8 +3,9 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, it, test } from 'vitest';
 import { parse } from 'yaml';
 import { readTemplate, serversOf } from '../../../../src/cli/render/template.js';
+import { decodeInstance } from '../../../../src/codec/instance.js';
 import type { Instance } from '../../../../src/types/instance.js';
-import { instance } from '../../../support/instance.js';
+import { instance, instanceNode } from '../../../support/instance.js';
 
 function render(text: string, lists: Readonly<Record<string, readonly Instance[]>>): string {
   const servers = Object.entries(lists).map(([name, list]) => [name, serversOf(list)] as const);
@@ -62,11 +63,31 @@ test('what a server says of itself begins no line and no directive', () => {
 describe('servers', () => {
   const portsOf = (list: readonly Instance[]) => serversOf(list).map(({ port }) => port);
 
-  it('are those that are UP, and all when none is', () => {
-    const [up, draining, down] = [at(1), at(2, { state: 'DRAINING' }), at(3, { state: 'DOWN' })];
-    expect(portsOf([up, draining, down])).toEqual([1]);
-    expect(portsOf([draining, down])).toEqual([2, 3]);
+  it('never include a drained, starting or DOWN instance, even when no other is UP', () => {
+    const others = (['DRAINING', 'DOWN', 'STARTING'] as const).map((state, i) =>
+      at(i + 2, { state }),
+    );
+    expect(portsOf([at(1), ...others])).toEqual([1]);
+    expect(portsOf(others)).toEqual([]);
     expect(portsOf([])).toEqual([]);
+  });
+
+  it('are marked as suspects unless a healthy worker shares the port', () => {
+    const text = '{{#service web}}{{port}}{{#suspect}}?{{/suspect}} {{/service web}}';
+    const web = [at(1, { suspect: true }), at(2, { suspect: true }), at(2, { id: 'b' }), at(3)];
+    expect(render(text, { web })).toBe('1? 2 3 ');
+  });
+
+  it('leave out an instance whose address is not a host name or an IP address', () => {
+    const addresses = ['a;b', 'a..b', "$(id)'", 'web_1.example.com', 'fd00::1'];
+    expect(portsOf(addresses.map((address, i) => at(i + 1, { address })))).toEqual([4, 5]);
+  });
+
+  it('keep their shares of a split beside a raw write with an enormous weight', () => {
+    const raw = decodeInstance(instanceNode({ port: 2, weight: 1e308 }))!;
+    const split = { tag: 'version', value: '8', weight: 50, seed: 's' };
+    const servers = serversOf([at(1), raw, at(3, { tags: { version: '8' } })], split);
+    expect(servers.map(({ weight }) => weight)).toEqual([128, 128, 256]);
   });
 
   it('have weights that every proxy takes, and 0 means none', () => {
@@ -104,5 +125,7 @@ test('the ready template for Envoy makes what its discovery service answers', ()
     endpoints: [{ lb_endpoints: endpoints }],
   });
   expect(made([at(1), at(2)])).toEqual({ resources: [assignment([place(1), place(2)])] });
+  const named = at(2, { address: 'web.example.com' });
+  expect(made([at(1), named])).toEqual({ resources: [assignment([place(1)])] });
   expect(made([])).toEqual({ resources: [assignment([])] });
 });

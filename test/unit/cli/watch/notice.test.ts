@@ -71,16 +71,31 @@ it('gives URLs of those that are UP, and none that is two or none to a shell', (
   const urls = urlsOf([
     BLUE,
     GREEN,
-    { state: 'UP', url: 'http://a http://evil' },
-    { state: 'UP', url: 'http://a\0b' },
-    { state: 'UP', url: 'http://a\nb' },
+    instance({ url: 'http://a http://evil' }),
+    instance({ url: 'http://a\0b' }),
+    instance({ url: 'http://a\nb' }),
   ]);
   expect(urls).toEqual(['http://10.0.0.1:80']);
 });
 
 it('gives the URL of workers that share a port once', () => {
-  const worker = { state: 'UP', url: 'http://10.0.0.1:80' } as const;
+  const worker = instance({ url: 'http://10.0.0.1:80' });
   expect(urlsOf([worker, worker, BLUE])).toEqual(['http://10.0.0.1:80']);
+});
+
+it('omits the URL of an instance with weight 0, and of a version that a split keeps idle', () => {
+  const zero = instance({ id: 'zero', port: 2, weight: 0 });
+  const canary = instance({ id: 'canary', port: 3, tags: { version: '8' } });
+  const split = { tag: 'version', value: '8', weight: 0, seed: 's' };
+  const urls = (weight: number) =>
+    noticeOf('web', { ...LEAVE, instances: [BLUE, zero, canary], split: { ...split, weight } })
+      .urls;
+  expect([0, 5, 50, 100].map(urls)).toEqual([
+    [BLUE.url],
+    [BLUE.url],
+    [BLUE.url, canary.url],
+    [canary.url],
+  ]);
 });
 
 it('is told in a few words', () => {

@@ -1,0 +1,76 @@
+/** Follows the split of a service, which changes its endpoints without changing its instances. */
+import { isDeepStrictEqual } from 'node:util';
+import type { Client } from '../../client/index.js';
+import { servicePath } from '../../codec/instance.js';
+import { splitOf } from '../../roll/split.js';
+import { settingsOf } from '../../roll/view.js';
+import type { Split } from '../../types/split.js';
+
+export interface SplitChange {
+  readonly event: {
+    readonly type: 'split';
+    readonly time: number;
+    readonly revision: number;
+    readonly marked?: false;
+    readonly more?: false;
+  };
+  /** Undefined: the service has none. */
+  readonly split: Split | undefined;
+}
+
+/** Yields the current split, then each different one. Ends when `signal` aborts. */
+export async function* splitChangesOf(
+  client: Pick<Client, 'watch'>,
+  service: string,
+  signal: AbortSignal,
+): AsyncGenerator<SplitChange, void, undefined> {
+  let last: SplitChange | undefined;
+  for await (const event of client.watch(servicePath(service), { signal })) {
+    if (event.type !== 'snapshot' && event.type !== 'change') continue;
+    // A deleted service has no instances either, so its last settings do no harm.
+    const node = event.type === 'snapshot' ? event.nodes[0] : event.changes.at(-1)?.node;
+    const split = splitOf(settingsOf(node));
+    if (last !== undefined && isDeepStrictEqual(last.split, split)) continue;
+    last = { event: { type: 'split', time: Date.now(), revision: event.revision }, split };
+    yield last;
+  }
+}
+
+interface Revised {
+  readonly event: { readonly revision: number };
+}
+
+/**
+ * Merges two streams, reading one element of each ahead. When both have one ready, the lower
+ * revision comes first, so a slow reader sees the order of the log. Ends when either ends.
+ */
+export async function* mergeByRevision<T extends Revised>(
+  ...sources: readonly [AsyncIterator<T, void>, AsyncIterator<T, void>]
+): AsyncGenerator<T, void, undefined> {
+  const ready = new Map<AsyncIterator<T, void>, T>();
+  let end: Promise<unknown> | undefined;
+  // Not `Promise.race`: each race would stay attached to the promise of a stream that is idle.
+  let wake = (): void => {};
+  const read = async (source: AsyncIterator<T, void>): Promise<void> => {
+    const next = source.next();
+    const result = await next.catch(() => undefined);
+    if (result === undefined || result.done) end ??= next;
+    else ready.set(source, result.value);
+    wake();
+  };
+  for (const source of sources) void read(source);
+  while (end === undefined) {
+    const [first] = [...ready].sort(([, a], [, b]) => a.event.revision - b.event.revision);
+    if (first === undefined) {
+      await new Promise<void>((resolve) => {
+        wake = resolve;
+      });
+      continue;
+    }
+    const [source, value] = first;
+    ready.delete(source);
+    void read(source);
+    yield value;
+  }
+  await end;
+}
