@@ -1,10 +1,19 @@
 /** Another cluster of Rollcall, followed by one watch over its catalog. */
 import { connect } from '../../client/index.js';
 import { SERVICES_ROOT } from '../../codec/instance.js';
+import { madeOnce } from '../../types/groups.js';
+import type { Instance, InstanceSpec } from '../../types/instance.js';
+import { shownState } from '../../words/names.js';
 import { type ReadList, RollNodes, type Source } from './source.js';
 
 /** A change of leaders, or a busy machine, is no news. */
 const STALE_MS_MAX = 5_000;
+
+/** A copy cannot be a suspect, so one that is served as a last resort is copied as DOWN. */
+const toCopy = madeOnce(
+  (instance: Instance): InstanceSpec =>
+    shownState(instance) === 'SUSPECT' ? { ...instance, state: 'DOWN' } : instance,
+);
 
 export class ClusterSource implements Source {
   readonly name: string;
@@ -22,7 +31,7 @@ export class ClusterSource implements Source {
     // Linearizable: a member that has lost the others would show what it remembers.
     await client.get(SERVICES_ROOT, { signal });
     const nodes = new RollNodes();
-    const read = () => ({ instances: [...nodes.instances.values()], unusable: [] });
+    const read = () => ({ instances: [...nodes.instances.values()].map(toCopy), unusable: [] });
     const watch = client.watch(SERVICES_ROOT, { scope: 'subtree', signal });
     let isKnown = false;
     let doubt: NodeJS.Timeout | undefined;

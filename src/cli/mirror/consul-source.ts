@@ -36,7 +36,7 @@ export interface Entry {
     readonly Meta?: Readonly<Record<string, string>> | null;
     readonly Weights?: { readonly Passing: number } | null;
   };
-  readonly Checks?: readonly { readonly Status: string }[] | null;
+  readonly Checks?: readonly { readonly Status: string; readonly Notes?: string }[] | null;
 }
 
 export class ConsulSource implements Source {
@@ -138,13 +138,16 @@ export function consulInstance({ Node, Service, Checks }: Entry): InstanceSpec {
   const { ID: id, Service: service, Port: port, Weights } = Service;
   const meta = Service.Meta ?? {};
   const own: Own = { id, from: '', tags: Service.Tags ?? [], meta: Object.keys(meta) };
-  const isCritical = (Checks ?? []).some(({ Status }) => Status === 'critical');
+  // Rollcall's own Consul API reports a served suspect as passing, with this note.
+  const isDown = (Checks ?? []).some(
+    ({ Status, Notes }) => Status === 'critical' || Notes === 'suspect',
+  );
   return wholeSpec({
     ...{ service, port, id: rollId(id, Node.Node) },
     address: Service.Address || Node.Address,
     zone: meta.zone,
     weight: weightFrom(Weights?.Passing ?? 1),
     tags: rollTags(own, meta),
-    state: isCritical ? 'DOWN' : 'UP',
+    state: isDown ? 'DOWN' : 'UP',
   });
 }

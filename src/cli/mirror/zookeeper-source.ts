@@ -200,7 +200,7 @@ export function curatorInstance(
     zone: spec.zone || (zone ?? ''),
     weight: countOf(weight) ?? spec.weight,
     // Spring Cloud's word for a server that is taken out while it runs.
-    state: status === 'OUT_OF_SERVICE' || status === 'DOWN' ? 'DOWN' : spec.state,
+    state: spec.suspect || status === 'OUT_OF_SERVICE' || status === 'DOWN' ? 'DOWN' : spec.state,
     tags: { ...Object.fromEntries(tags), ...spec.tags },
   };
 }

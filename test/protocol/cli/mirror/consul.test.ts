@@ -36,3 +36,8 @@ test('an answer that does not end is given up', async () => {
     `[Error: its answer does not end]`,
   );
 });
+
+test('a passing instance that Rollcall marks as a suspect is copied as DOWN', () => {
+  const Checks = [{ Status: 'passing', Notes: 'suspect' }];
+  expect(consulInstance({ Node: NODE, Service: SERVICE, Checks }).state).toBe('DOWN');
+});
