@@ -2,9 +2,15 @@
 
 import { InvalidArgumentError } from 'commander';
 import type * as api from '../../client/index.js';
-import { EXPECTED, expectedOf } from '../../codec/balancing-fields.js';
+import {
+  EXPECTED,
+  expectedOf,
+  SUSPECT_TIMEOUT,
+  suspectTimeoutOf,
+} from '../../codec/balancing-fields.js';
 import { rolloutOf } from '../../roll/rollout.js';
 import { INSTANCE_STATES } from '../../types/instance.js';
+import { SUSPECT_TIMEOUT_MS_DEFAULT, SUSPECT_TIMEOUT_MS_MAX } from '../../types/limits.js';
 import { DEFAULT_NAMESPACE } from '../../types/namespace.js';
 import { describeRollout, describeStates, describeUp } from '../../words/expected.js';
 import { shownState } from '../../words/names.js';
@@ -36,6 +42,7 @@ import {
   type Output,
   parseAtLeastOne,
   parseCount,
+  parseDurationOption,
   parseField,
   parseName,
   parsePolicy,
@@ -136,8 +143,13 @@ function addSet(group: Command): void {
     )
     .option(
       '--minimum-healthy <percent>',
-      'if fewer instances than this are UP, callers use all; 0 turns it off',
+      'serve suspects too while less than this share of the healthy and suspect instances is healthy; 0: only when none is',
       parsePercent,
+    )
+    .option(
+      '--suspect-timeout <duration>',
+      `remember an instance that timed out for this long; 0 turns suspects off; default: ${describeDuration(SUSPECT_TIMEOUT_MS_DEFAULT)}`,
+      parseSuspectTimeout,
     )
     .option(
       '--expect <instances>',
@@ -155,7 +167,8 @@ function addSet(group: Command): void {
     .quickAction(runSet)
     .ifVersion('only if the settings have this version')
     .examples([
-      ['web --minimum-healthy 50%', 'the rest stays as it is'],
+      ['web --minimum-healthy 50%', 'serve suspects while fewer than half are healthy'],
+      ['web --suspect-timeout 0', 'never serve an instance that timed out'],
       ['web --expect 10', 'with nine UP, `rollcall status` says that one is missing'],
       ['web --field breaker.openMs=1000 --field x-owner=ann', 'for all callers'],
       ['web --policy p2c --if-version 3', 'only if nobody changed them since'],
@@ -163,11 +176,12 @@ function addSet(group: Command): void {
 }
 
 async function runSet(client: api.Client, service: string, options: SetOptions): Promise<void> {
-  const { policy, minimumHealthy, expect, field, unset } = options;
-  if ([policy, minimumHealthy, expect, field, unset].every((flag) => flag === undefined)) {
+  const { policy, minimumHealthy, suspectTimeout, expect, field, unset } = options;
+  const flags = [policy, minimumHealthy, suspectTimeout, expect, field, unset];
+  if (flags.every((flag) => flag === undefined)) {
     throw new UsageError(
       'nothing to set',
-      'name a setting: --policy, --minimum-healthy, --expect, --field or --unset',
+      'name a setting: --policy, --minimum-healthy, --suspect-timeout, --expect, --field or --unset',
     );
   }
   const before = await client.admin.service(service);
@@ -210,6 +224,13 @@ function parsePercent(text: string): number {
   const percent = /^\d{1,3}%?$/.test(text) ? Number.parseInt(text, 10) : PERCENT_MAX + 1;
   if (percent <= PERCENT_MAX) return percent;
   throw new InvalidArgumentError('Expected 0% to 100%.');
+}
+
+function parseSuspectTimeout(text: string): number {
+  const ms = parseDurationOption(text);
+  if (ms <= SUSPECT_TIMEOUT_MS_MAX) return ms;
+  const max = describeDuration(SUSPECT_TIMEOUT_MS_MAX);
+  throw new InvalidArgumentError(`Expected a duration up to ${max}.`);
 }
 
 function collect(text: string, earlier: readonly string[] = []): string[] {
@@ -269,6 +290,7 @@ function printFacts(
     ['settings', isSet],
     ['policy', describePolicy(policy)],
     ['minimum healthy', describeMinimum(minimumHealthy)],
+    ['suspect timeout', describeSuspectTimeout(settings)],
     ['expected', expected === 0 ? describeExpected(0) : describeUp({ expected, up })],
     ...(rollout === undefined ? [] : [['rollout', describeRollout(rollout)] as const]),
     ['fields', describeTags(fields) || 'none'],
@@ -318,6 +340,8 @@ export function describeDepartures(departures: readonly api.DepartureView[], now
 interface SettingsFlags {
   readonly policy?: string;
   readonly minimumHealthy?: number;
+  /** In milliseconds. 0 turns suspects off. */
+  readonly suspectTimeout?: number;
   /** 0: nobody says any more. */
   readonly expect?: number;
   readonly field?: Readonly<Record<string, string>>;
@@ -329,6 +353,7 @@ export function changedSettings(before: Settings, flags: SettingsFlags): Setting
   for (const key of flags.unset ?? []) delete fields[key];
   if (flags.expect === 0) delete fields[EXPECTED];
   else if (flags.expect !== undefined) fields[EXPECTED] = String(flags.expect);
+  if (flags.suspectTimeout !== undefined) fields[SUSPECT_TIMEOUT] = String(flags.suspectTimeout);
   return {
     policy: flags.policy ?? before.policy,
     minimumHealthy: flags.minimumHealthy ?? before.minimumHealthy,
@@ -338,10 +363,11 @@ export function changedSettings(before: Settings, flags: SettingsFlags): Setting
 
 /** The command that takes back what these flags set for a service that had no settings; undefined: they set nothing. */
 export function undoing(service: string, flags: SettingsFlags): string | undefined {
-  const { policy, minimumHealthy, expect, field } = flags;
+  const { policy, minimumHealthy, suspectTimeout, expect, field } = flags;
   const back = [
     ...(policy ? ['--policy ""'] : []),
     ...(minimumHealthy ? ['--minimum-healthy 0'] : []),
+    ...(suspectTimeout === undefined ? [] : [`--unset ${SUSPECT_TIMEOUT}`]),
     ...(expect ? ['--expect 0'] : []),
     ...Object.keys(field ?? {}).map((key) => `--unset ${key}`),
   ];
@@ -350,6 +376,12 @@ export function undoing(service: string, flags: SettingsFlags): string | undefin
 
 const describePolicy = (policy: string): string => policy || 'chosen by each caller';
 const describeMinimum = (percent: number): string => (percent === 0 ? 'none' : `${percent}%`);
+
+function describeSuspectTimeout({ fields }: Settings): string {
+  const ms = suspectTimeoutOf(fields);
+  if (ms === 0) return 'off';
+  return `${describeDuration(ms)}${SUSPECT_TIMEOUT in fields ? '' : ' (default)'}`;
+}
 
 const describeExpected = (instances: number): string =>
   instances === 0 ? 'any number' : `${instances}`;
@@ -363,10 +395,12 @@ export function describeDifference(before: Settings, after: Settings): string[] 
       describeMinimum(before.minimumHealthy),
       describeMinimum(after.minimumHealthy),
     ),
+    line('suspect timeout', describeSuspectTimeout(before), describeSuspectTimeout(after)),
     line('expected instances', expectedIn(before), expectedIn(after)),
   ];
   const keys = new Set([...Object.keys(before.fields), ...Object.keys(after.fields)]);
   keys.delete(EXPECTED);
+  keys.delete(SUSPECT_TIMEOUT);
   for (const key of [...keys].sort()) {
     lines.push(line(`field ${key}`, quoted(before.fields[key]), quoted(after.fields[key])));
   }

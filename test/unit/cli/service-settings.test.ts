@@ -10,3 +10,9 @@ test('what was set for a new service is undone by one command', () => {
   );
   expect(undoing('helo', { expect: 0, unset: ['x-owner'] })).toBeUndefined();
 });
+
+test('the undo hint removes a suspect timeout, also one of 0', () => {
+  expect(undoing('helo', { suspectTimeout: 0 })).toBe(
+    'rollcall services set helo --unset suspectTimeoutMs',
+  );
+});
