@@ -4,6 +4,7 @@
  */
 import type { Client } from '../client/index.js';
 import { SERVICES_ROOT } from '../codec/instance.js';
+import { isHealthy } from '../types/instance.js';
 import { count } from '../words/sizes.js';
 import { Failure, UsageError } from './errors.js';
 import { noSuchInstance } from './near/lookup.js';
@@ -69,7 +70,7 @@ export async function carryOut({ names, done, dryRun, impacts, perform }: Act): 
  */
 interface Impact {
   readonly service: string;
-  /** Instances that callers use now… */
+  /** Instances that are healthy now… */
   readonly up: number;
   /** …and once it is done. */
   readonly remaining: number;
@@ -87,7 +88,7 @@ export async function impactOf(client: Client, names: readonly InstanceName[]): 
       client.admin.service(service),
     ]);
     const gone = new Set(names.filter((name) => name.service === service).map(({ id }) => id));
-    const up = instances.filter(({ state }) => state === 'UP');
+    const up = instances.filter(isHealthy);
     const remaining = up.filter(({ id }) => !gone.has(id)).length;
     impacts.push({ service, up: up.length, remaining, subscribers });
   }

@@ -1,12 +1,20 @@
 /** Settings of a service, its split among them, changed by commands while others may change them, too. */
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import type { Client, Instance, ServiceDetails, ServiceSettingsView } from '../client/index.js';
+import type {
+  Client,
+  Instance,
+  RememberedSuspect,
+  ServiceDetails,
+  ServiceSettingsView,
+} from '../client/index.js';
 import { ROLLOUT, SPLIT } from '../codec/balancing-fields.js';
 import { servicePath } from '../codec/instance.js';
-import { fieldsOf, isOfNew, sidesOf, splitOf } from '../roll/split.js';
+import { route } from '../roll/routing.js';
+import { fieldsOf, isOfNew, type Side, sideOf, splitOf } from '../roll/split.js';
 import { settingsOf } from '../roll/view.js';
 import { isRollcallError } from '../types/errors.js';
+import { isHealthy } from '../types/instance.js';
 import { describeNear, nearNames } from '../types/near.js';
 import type { Split } from '../types/split.js';
 import { count } from '../words/sizes.js';
@@ -72,14 +80,17 @@ export interface Served {
   readonly service: string;
   readonly settings: ServiceSettingsView;
   readonly instances: readonly Instance[];
+  /** Those that timed out, whether they are among the instances or not. */
+  readonly suspects: readonly RememberedSuspect[];
 }
 
 export async function readServed(client: Client, service: string): Promise<Served> {
-  const [settings, { instances }] = await Promise.all([
+  const [settings, { instances }, suspects] = await Promise.all([
     requireSettings(client, service),
     client.instances(service),
+    client.admin.suspects(service),
   ]);
-  return { service, settings, instances };
+  return { service, settings, instances, suspects };
 }
 
 /** What the split is to be, after what it is: throws an Exit that says why it cannot. Undefined: there is to be none. */
@@ -111,7 +122,8 @@ export function shareOf(wanted: string, weight: number): Next {
     if (before?.tag === version.tag && before.value === version.value) return { ...before, weight };
     const split = { ...version, weight, seed: newSeed() };
     // At 0 it is said before the first server comes, who would have users at once.
-    if (weight > 0) checkServed(served, split);
+    // A version with only suspects needs a confirmation instead (`suspectRisk`).
+    if (weight > 0 && onlySuspects(served, split, 'new') === 0) checkServed(served, split);
     if (before !== undefined) checkSettled(served, before, split);
     return split;
   };
@@ -124,7 +136,7 @@ const NAMED_MAX = 5;
 /** Somebody has to serve the users who get it. */
 export function checkServed({ service, instances }: Served, split: Split): void {
   const its = instances.filter((each) => isOfNew(each, split));
-  if (its.some(({ state }) => state === 'UP')) return;
+  if (its.some(isHealthy)) return;
   const wanted = nameOf(split);
   const see = `see \`rollcall instances ${service} -o wide\``;
   if (its.length > 0)
@@ -143,6 +155,41 @@ export function checkServed({ service, instances }: Served, split: Split): void 
   throw new Failure(`${message}; its servers have ${named}`, first);
 }
 
+/** The number of suspects of a side that could be served; 0 if the side has a healthy instance. */
+function onlySuspects({ instances, suspects }: Served, split: Split, side: Side): number {
+  const all = [...instances, ...suspects.map(({ instance }) => instance)];
+  const own = all.filter((instance) => sideOf(instance, split) === side);
+  if (own.some(isHealthy)) return 0;
+  return new Set(route(own).endpoints.map(({ id }) => id)).size;
+}
+
+/** Describes the risk if `after` raises the share of a side that has only suspects. */
+export function suspectRisk(
+  served: Served,
+  before: Split | undefined,
+  after: Split | undefined,
+): string | undefined {
+  if (after === undefined) return undefined;
+  const isSame = before !== undefined && nameOf(before) === nameOf(after);
+  for (const side of ['old', 'new'] as const) {
+    // A new split moves traffic to a side only if the other side has been receiving some.
+    const isMoved = isSame
+      ? percentOf(after, side) > percentOf(before, side)
+      : percentOf(after, side) > 0 &&
+        route(served.instances, before).endpoints.some((each) => sideOf(each, after) !== side);
+    const suspects = isMoved ? onlySuspects(served, after, side) : 0;
+    if (suspects === 0) continue;
+    const which = `${side === 'new' ? 'with' : 'without'} ${nameOf(after)}`;
+    const only = `only ${count(suspects, 'suspect')}, which may be dead`;
+    return `${served.service} has no healthy instance ${which}: ${only}`;
+  }
+  return undefined;
+}
+
+function percentOf({ weight }: Split, side: Side): number {
+  return side === 'new' ? weight : 100 - weight;
+}
+
 export function end(served: Served, split?: Split): undefined {
   if (split === undefined)
     throw new Failure(`${served.service} has no split`, 'there is nothing to end');
@@ -151,17 +198,18 @@ export function end(served: Served, split?: Split): undefined {
 
 /** Servers from which a split keeps all users away must not get them because it ends. `next`: whom it keeps from them from then on. */
 function checkSettled({ service, instances }: Served, split: Split, next?: Split): void {
-  const up = instances.filter(({ state }) => state === 'UP');
-  const sides = sidesOf(up, split, (each) => each);
-  if (sides === undefined) return;
+  const { sides, idle } = route(instances, split);
   const [name, { weight }] = [nameOf(split), split];
-  if (weight > 0 && weight < 100) {
+  if (sides !== undefined) {
     const message = `${weight} % of the users of ${service} have ${name}, and the others do not`;
     const finish = `finish that first: \`rollcall split ${service} ${name} --weight 100\`, or \`--weight 0\``;
     throw new Failure(message, finish);
   }
-  const unused = (weight === 0 ? sides.new : sides.old).filter(
-    (each) => next === undefined || !isOfNew(each, next),
+  const unused = route(instances).endpoints.filter(
+    (each) =>
+      isHealthy(each) &&
+      sideOf(each, split) === idle &&
+      (next === undefined || !isOfNew(each, next)),
   );
   if (unused.length === 0) return;
   const who = `${count(unused.length, 'server')} ${weight === 0 ? 'with' : 'without'} ${name}`;

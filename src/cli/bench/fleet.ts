@@ -195,7 +195,7 @@ export class Fleet {
   }
 }
 
-/** Or a suspect: callers leave it alone. */
+/** A suspect counts as gone: the cluster has noticed the crash. */
 function isGone(event: RollEvent, id: string): boolean {
   if (event.type === 'leave') return event.instance.id === id;
   return event.type === 'change' && event.instance.id === id && event.instance.suspect === true;

@@ -1,9 +1,14 @@
 /** `rollcall call SERVICE /path`: one HTTP request to an instance that is UP, on to another when it refuses. `url`: only its URL. */
+
+import { randomInt } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { ReadableStream } from 'node:stream/web';
 import type { Client, Discovery, Instance, RunContext } from '../../client/index.js';
-import { isRollcallError } from '../../types/errors.js';
+import { route } from '../../roll/routing.js';
+import { splitOf } from '../../roll/split.js';
+import { isRollcallError, RollcallError } from '../../types/errors.js';
+import { isHealthy } from '../../types/instance.js';
 import type { Command } from '../context.js';
 import { fetchDirectly } from '../direct-fetch.js';
 import { describeCause, Failure, UsageError } from '../errors.js';
@@ -54,7 +59,7 @@ async function viewOf(client: Client, service: string): Promise<Discovery> {
   await client.ready();
   const view = client.discover(service);
   await view.ready({ min: 0, timeoutMs: VIEW_TIMEOUT_MS });
-  if (!view.instances.some(({ state }) => state === 'UP')) await client.instances(service);
+  if (route(view.instances).endpoints.length === 0) await client.instances(service);
   if (view.instances.length === 0) await hintService(client, service);
   if (view.state === 'STALE') note(`${service}: ${STALE}`);
   return view;
@@ -114,12 +119,22 @@ function target(instance: Instance, path: string): string {
   return `${instance.url.replace(/\/$/, '')}/${path.replace(/^\//, '')}`;
 }
 
+/** The SDK picks a suspect as a last resort, but the reader of a URL has no way to try another. */
+function pickHealthy(view: Discovery): Instance {
+  const picked = view.pick();
+  if (isHealthy(picked)) return picked;
+  const { service, instances, settings } = view;
+  const healthy = route(instances, splitOf(settings)).endpoints.filter(isHealthy);
+  if (healthy.length > 0) return healthy[randomInt(healthy.length)]!;
+  throw new RollcallError('NO_INSTANCE', `${service}: only suspects receive traffic`);
+}
+
 export function addUrl(program: Command): void {
   program
-    .child('url', 'print the URL of one instance of a service')
+    .child('url', 'print the URL of one healthy instance of a service')
     .argument('<service>', 'name of the service', parseName)
     .clientAction(async (client, service: string) => {
-      printLine((await viewOf(client, service)).pick().url);
+      printLine(pickHealthy(await viewOf(client, service)).url);
     })
     .examples([
       ['web', 'http://127.0.0.1:41873'],

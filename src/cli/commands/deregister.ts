@@ -40,7 +40,7 @@ export function addDeregister(program: Command): void {
     .argument('<service/id>', 'the instance; with --suspects the service', parseTarget)
     .option(
       '--suspects',
-      'all that are SUSPECT: they fell silent with many others, or did not come back after a restore',
+      'all that timed out, served or not, and all that did not come back after a restore',
     )
     .option(
       '--reason <text>',
@@ -83,8 +83,16 @@ async function runSuspects(
   if (options.for !== undefined)
     throw new UsageError('--for is about one id', 'leave it out: suspects may register again');
   checkReason(options);
-  const { instances } = await client.instances(service);
-  const names = instances.filter(({ suspect }) => suspect).map(({ id }) => ({ service, id }));
+  const [{ instances }, remembered] = await Promise.all([
+    client.instances(service),
+    client.admin.suspects(service),
+  ]);
+  // Only the catalog has those from a backup, and only the suspect table has the unlisted ones.
+  const all = [
+    ...instances.filter(({ suspect }) => suspect),
+    ...remembered.map((one) => one.instance),
+  ];
+  const names = [...new Set(all.map(({ id }) => id))].map((id) => ({ service, id }));
   if (names.length === 0) {
     const missing = await missingService(client, service);
     if (missing !== undefined) throw missing;

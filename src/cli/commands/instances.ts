@@ -4,9 +4,10 @@ import type { Client, Instance } from '../../client/index.js';
 import { isOfNew, splitOf } from '../../roll/split.js';
 import type { Split } from '../../types/split.js';
 import { place, shownState } from '../../words/names.js';
+import { count } from '../../words/sizes.js';
 import type { Command, Flags } from '../context.js';
 import { hintService } from '../near/lookup.js';
-import { type Column, type Listing, paintState, printRows } from '../output.js';
+import { type Column, type Listing, note, paintState, printable, printRows } from '../output.js';
 import { parseName } from '../parse.js';
 import { describeTags } from '../roll.js';
 import { instanceRow } from '../rows.js';
@@ -73,11 +74,17 @@ export async function listInstances(
   service: string,
   { output }: Pick<Flags, 'output'>,
 ): Promise<void> {
-  const [{ instances }, settings] = await Promise.all([
+  const [{ instances }, settings, suspects] = await Promise.all([
     client.instances(service),
     readSettings(client, service),
+    client.admin.suspects(service),
   ]);
-  if (instances.length === 0) await hintService(client, service);
+  if (instances.length + suspects.length === 0) await hintService(client, service);
   const split = splitOf(settings);
   await printRows(instances, output, split === undefined ? LISTING : withSides(split));
+  const unserved = suspects.filter(({ served }) => !served);
+  if (unserved.length === 0) return;
+  const why = `rollcall why ${service}/${unserved[0]!.instance.id}`;
+  const remembered = `${count(unserved.length, 'suspect')} remembered but not served`;
+  note(printable(`${service}: ${remembered}; see \`${why}\``));
 }

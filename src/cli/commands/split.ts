@@ -1,26 +1,33 @@
 /** `rollcall split SERVICE version=8 --weight 5`: two versions side by side, and how many of the users have the new one. */
 
 import { InvalidArgumentError } from 'commander';
+import type { Client, Instance } from '../../client/index.js';
 import { fieldProblem, SHARE, SPLIT } from '../../codec/balancing-fields.js';
-import { isOfNew, splitOf } from '../../roll/split.js';
+import { route } from '../../roll/routing.js';
+import { isOfNew, type Side, sideOf, splitOf } from '../../roll/split.js';
+import { isHealthy } from '../../types/instance.js';
 import type { Split } from '../../types/split.js';
 import { count } from '../../words/sizes.js';
 import type { Command, Flags } from '../context.js';
-import { UsageError } from '../errors.js';
+import { Failure, UsageError } from '../errors.js';
 import { REASON } from '../operate.js';
-import { printObject, printText } from '../output.js';
+import { note, printable, printObject, printText } from '../output.js';
 import { isDataFormat, parseName, parseTag } from '../parse.js';
 import {
   changeSplit,
   end,
+  type Next,
   nameOf,
   readServed,
   type Served,
+  type Settings,
   settingsWith,
   shareOf,
+  suspectRisk,
 } from '../settings.js';
+import { instancesUnder } from '../suspects.js';
 
-type SplitFlags = Flags & { readonly weight?: number; readonly end?: true };
+type SplitFlags = Flags & { readonly weight?: number; readonly end?: true; readonly yes?: true };
 
 export function addSplit(program: Command): void {
   program
@@ -29,25 +36,11 @@ export function addSplit(program: Command): void {
     .argument('[tag=value]', 'a tag that only the servers of the new version have', parseVersion)
     .option('--weight <percent>', 'how many of the users get it, 0 to 100', parseShare)
     .option('--end', 'end the split, when the servers of one version are gone')
+    .option('--yes', 'confirm moving traffic to a version that has only suspects')
     .option('--reason <text>', REASON)
     .dryRun()
     .output()
-    .quickAction(
-      async (client, service: string, version: string | undefined, flags: SplitFlags) => {
-        const next = nextOf(version, flags);
-        const served = await readServed(client, service);
-        const { settings } = served;
-        const isChanged = next !== undefined && flags.dryRun !== true;
-        const planned = next ? settingsWith(served, settings, next) : settings;
-        const { reason } = flags;
-        const split = splitOf(
-          isChanged ? await changeSplit(client, served, { next, reason }) : planned,
-        );
-        if (isDataFormat(flags.output)) return printObject(rowOf(served, split), flags.output);
-        if (flags.dryRun) printText('nothing is changed yet; it would be so:');
-        for (const line of describe(served, split)) printText(line);
-      },
-    )
+    .quickAction(runSplit)
     .examples([
       ['web version=8 --weight 0', 'before its first server starts: no calls yet'],
       ['web version=8 --weight 5', '5 % of the users get version 8'],
@@ -55,6 +48,42 @@ export function addSplit(program: Command): void {
       ['web', 'how it stands'],
       ['web --end', 'once the old servers are stopped'],
     ]);
+}
+
+async function runSplit(
+  client: Client,
+  service: string,
+  version: string | undefined,
+  flags: SplitFlags,
+): Promise<void> {
+  const wanted = nextOf(version, flags);
+  const next = wanted && withConfirmation(wanted, flags);
+  const served = await readServed(client, service);
+  let settings: Settings = served.settings;
+  if (next !== undefined)
+    settings = flags.dryRun
+      ? settingsWith(served, settings, next)
+      : await changeSplit(client, served, { next, reason: flags.reason });
+  const split = splitOf(settings);
+  // Which suspects are served depends on the split.
+  const { minimumHealthy } = settings;
+  const instances = next ? instancesUnder(served, { split, minimumHealthy }) : served.instances;
+  const after = { ...served, instances };
+  if (isDataFormat(flags.output)) return printObject(rowOf(after, split), flags.output);
+  if (flags.dryRun) printText('nothing is changed yet; it would be so:');
+  for (const line of describe(after, split)) printText(line);
+}
+
+/** Without `--yes`, refuses to move traffic to a side with only suspects. A dry run only warns. */
+function withConfirmation(next: Next, { yes, dryRun }: SplitFlags): Next {
+  return (served, before) => {
+    const after = next(served, before);
+    const risk = yes ? undefined : suspectRisk(served, before, after);
+    if (risk === undefined) return after;
+    if (!dryRun) throw new Failure(risk, 'start a healthy instance first, or confirm with --yes');
+    note(printable(`${risk}; this change needs --yes`));
+    return after;
+  };
 }
 
 export function parseVersion(text: string): string {
@@ -81,10 +110,10 @@ function nextOf(version: string | undefined, { weight, end: isEnd }: SplitFlags)
   return undefined;
 }
 
-/** Who is UP of each version. */
+/** The healthy instances of each version. */
 function rowOf({ service, instances }: Served, split: Split | undefined): object {
   if (split === undefined) return { service, split: null };
-  const up = instances.filter(({ state }) => state === 'UP');
+  const up = instances.filter(isHealthy);
   const ids = (isNew: boolean) =>
     up.filter((each) => isOfNew(each, split) === isNew).map(({ id }) => id);
   return { service, split, new: ids(true), old: ids(false) };
@@ -95,25 +124,48 @@ export function describe({ service, instances }: Served, split: Split | undefine
   if (split === undefined) return [`${service}: no split`];
   const name = nameOf(split);
   const { weight } = split;
-  const up = instances.filter(({ state }) => state === 'UP');
-  const its = up.filter((each) => isOfNew(each, split)).length;
-  const others = up.length - its;
+  const { old: others, new: its } = endpointsBySide(instances, split);
   const said = `${name} gets ${weight} % of the users`;
-  if (up.length === 0) return [`${service}: no server is UP; ${said} once both versions have one`];
-  if (its === 0)
+  if (its.length + others.length === 0)
+    return [`${service}: no server is UP; ${said} once both versions have one`];
+  if (!instances.some(isHealthy) && (its.length === 0 || others.length === 0))
+    return [
+      `${service}: no server is UP: ${countServers([...its, ...others])} ${its.length > 0 ? 'with' : 'without'} ${name} serve all users, until one is; then ${said}`,
+    ];
+  if (its.length === 0)
     return [
       `${service}: no server with ${name} is UP: the others serve all users, until one is; then ${said}`,
     ];
-  if (others === 0)
+  if (others.length === 0)
     return [
       `${service}: only servers with ${name} are UP: they serve all users, until another is; then ${said}`,
       `\`rollcall split ${service} --end\` ends the split`,
     ];
-  const load = (share: number, servers: number): string =>
-    `${count(servers, 'server')}, ${servers > 1 ? 'each ' : ''}with ${Number((share / servers).toFixed(2))} % of the calls`;
+  const load = (share: number, servers: readonly Instance[]): string =>
+    `${countServers(servers)}, ${servers.length > 1 ? 'each ' : ''}with ${Number((share / servers.length).toFixed(2))} % of the calls`;
   return [
     `${service}: ${said}`,
     `with ${name}: ${load(weight, its)}`,
     `others: ${load(100 - weight, others)}`,
   ];
+}
+
+/** For an idle side, the endpoints that it would have with a share. */
+function endpointsBySide(instances: readonly Instance[], split: Split) {
+  const { endpoints, idle } = route(instances, split);
+  const of = (side: Side): readonly Instance[] => {
+    const isOwn = (instance: Instance) => sideOf(instance, split) === side;
+    return side === idle ? route(instances.filter(isOwn)).endpoints : endpoints.filter(isOwn);
+  };
+  return { old: of('old'), new: of('new') };
+}
+
+/** "2 servers", "3 suspects", or "2 servers and 3 suspects". */
+function countServers(endpoints: readonly Instance[]): string {
+  const healthy = endpoints.filter(isHealthy).length;
+  const suspects = endpoints.length - healthy;
+  return [
+    ...(healthy > 0 ? [count(healthy, 'server')] : []),
+    ...(suspects > 0 ? [count(suspects, 'suspect')] : []),
+  ].join(' and ');
 }

@@ -3,6 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Option } from 'commander';
 import type { Discovery, InstanceSet } from '../../client/index.js';
 import { RollcallError } from '../../types/errors.js';
+import { isHealthy } from '../../types/instance.js';
+import { shownState } from '../../words/names.js';
 import { describeDuration } from '../../words/sizes.js';
 import { type Command, withClient } from '../context.js';
 import { EXIT, Exit, UsageError } from '../errors.js';
@@ -124,8 +126,8 @@ export function describeFound(goal: Goal, view: View): string {
 
 function describeCertain(goal: Goal, view: View): string {
   if (goal.id !== undefined) {
-    const state = find(goal.id, view)?.state;
-    return state === undefined ? `${goal.id} is not registered` : `${goal.id} is ${state}`;
+    const found = find(goal.id, view);
+    return `${goal.id} is ${found === undefined ? 'not registered' : shownState(found)}`;
   }
   if (goal.type === 'gone') return `${view.instances.length} still registered`;
   const up = countUp(undefined, view);
@@ -134,7 +136,7 @@ function describeCertain(goal: Goal, view: View): string {
 
 function countUp(id: string | undefined, { instances }: View): number {
   const wanted = instances.filter(
-    (instance) => instance.state === 'UP' && (id === undefined || instance.id === id),
+    (instance) => isHealthy(instance) && (id === undefined || instance.id === id),
   );
   return wanted.length;
 }

@@ -8,6 +8,7 @@ import type {
   LogLineEvent,
   MemberEvents,
   OverrideView,
+  RememberedSuspect,
 } from '../../client/index.js';
 import { decodeInstance, instancePath } from '../../codec/instance.js';
 import { placeProblem } from '../../codec/place.js';
@@ -38,6 +39,8 @@ import {
 } from '../parse.js';
 import { askEach } from '../picture.js';
 import { eventRow, instanceRow, isoTime, overrideRow, timedRow } from '../rows.js';
+import { readSettings, type Served } from '../settings.js';
+import { describeSuspect } from '../suspects.js';
 import { takeFirst } from '../walk.js';
 
 export function addWhy(program: Command): void {
@@ -97,6 +100,7 @@ function whyRow(facts: WhyFacts, now: number): object {
     instance: current === undefined ? null : instanceRow(current.instance),
     joinedTime: current === undefined ? null : isoTime(current.joinedTime),
     session: current?.session ?? null,
+    suspect: facts.suspect === undefined ? null : suspectRow(facts.suspect.remembered),
     override: override === undefined ? null : overrideRow(override),
     explanation: describeWhy(facts, now),
     advice: adviceOf(facts, now) ?? null,
@@ -108,6 +112,11 @@ function whyRow(facts: WhyFacts, now: number): object {
       oldestTime: record.oldestTime === undefined ? null : isoTime(record.oldestTime),
     },
   };
+}
+
+function suspectRow({ source, served, timeoutMs, timedOutAt, expiresAt }: RememberedSuspect) {
+  const [timeoutTime, expiryTime] = [isoTime(timedOutAt), isoTime(expiresAt)];
+  return { source, served, timeoutMs, timeoutTime, expiryTime };
 }
 
 /** Who leaves this often within this time comes and goes. */
@@ -122,12 +131,13 @@ function describeKept({ why, until }: Kept, now: number): string {
 
 export function describeWhy(facts: WhyFacts, now: number): string[] {
   const last = facts.departures.at(-1);
-  const { current, override, crowd, record } = facts;
+  const { current, override, crowd, record, suspect } = facts;
   return [
     presence(facts, now),
     ...(current?.starting === undefined ? [] : [describeStarting(current.starting)]),
     ...(current === undefined ? [] : describeUnreachable(current)),
     ...(current?.kept === undefined ? [] : [describeKept(current.kept, now)]),
+    ...(suspect === undefined ? [] : describeSuspect(suspect.remembered, suspect.service, now)),
     ...(override === undefined ? [] : [describeOverride(override, now)]),
     ...(last === undefined ? [] : departure(last, facts, now)),
     ...(crowd === undefined ? [] : describeCrowd(crowd, now)),
@@ -304,6 +314,8 @@ export interface WhyFacts extends InstanceName {
   /** undefined: it is not on the roll. */
   readonly current: CurrentInstance | undefined;
   readonly override: OverrideView | undefined;
+  /** Set while it is remembered after a timeout. */
+  readonly suspect?: SuspectFacts | undefined;
   /** Its registrations that ended, oldest first. */
   readonly departures: readonly DepartureView[];
   /** With whom it left last, where the record has none of its departures any more. */
@@ -313,6 +325,12 @@ export interface WhyFacts extends InstanceName {
   readonly lostTokens: readonly AuditView[];
   /** What members had against callers from its address then. */
   readonly refusals: readonly string[];
+}
+
+interface SuspectFacts {
+  readonly remembered: RememberedSuspect;
+  /** Explains why it is served, or not. */
+  readonly service: Served;
 }
 
 /** Of an instance that has not said yet that it is ready. */
@@ -332,7 +350,7 @@ interface CurrentInstance {
   readonly session: number;
   /** Only while it is STARTING. */
   readonly starting?: Starting | undefined;
-  /** Only while it is SUSPECT. */
+  /** Only while it is a suspect that came back with a backup. */
   readonly kept?: Kept | undefined;
 }
 
@@ -355,10 +373,11 @@ interface RecordReach {
 
 export async function readWhyFacts(client: Client, name: InstanceName): Promise<WhyFacts> {
   const { service, id } = name;
-  const [node, overrides, all] = await Promise.all([
+  const [node, overrides, all, suspect] = await Promise.all([
     client.get(instancePath(service, id)),
     client.admin.overrides({ service }),
     client.admin.departures(service),
+    readSuspect(client, name),
   ]);
   const instance = node === undefined ? undefined : decodeInstance(node);
   // It left between two of the answers.
@@ -373,7 +392,7 @@ export async function readWhyFacts(client: Client, name: InstanceName): Promise<
           changedTime: node.stat.modifyTime,
           session: node.stat.owner,
           starting: await startingOf(client, instance, node.stat.owner),
-          kept: instance.suspect ? await keptOf(client, node.stat.owner) : undefined,
+          kept: instance.restored ? await keptOf(client, node.stat.owner) : undefined,
         };
   const departures = all.filter((departure) => departure.id === id);
   const last = departures.at(-1);
@@ -383,6 +402,7 @@ export async function readWhyFacts(client: Client, name: InstanceName): Promise<
     service,
     id,
     current,
+    suspect,
     override: overrides.find((override) => override.id === id),
     departures,
     crowd: last === undefined ? await readCrowd(client, name) : undefined,
@@ -394,6 +414,20 @@ export async function readWhyFacts(client: Client, name: InstanceName): Promise<
       ids: [...new Set(all.map((departure) => departure.id))],
     },
   };
+}
+
+async function readSuspect(
+  client: Client,
+  { service, id }: InstanceName,
+): Promise<SuspectFacts | undefined> {
+  const suspects = await client.admin.suspects(service);
+  const remembered = suspects.find(({ instance }) => instance.id === id);
+  if (remembered === undefined) return undefined;
+  const [settings, { instances }] = await Promise.all([
+    readSettings(client, service),
+    client.instances(service),
+  ]);
+  return { remembered, service: { service, settings, instances, suspects } };
 }
 
 async function keptOf(client: Client, owner: number): Promise<Kept | undefined> {
@@ -421,8 +455,8 @@ async function startingOf(
 const actsOf = (client: Client) => takeFirst(client.admin.audit(), ENTRIES_MAX).catch(() => []);
 
 /** Whether there is anything to explain. */
-function isKnown({ current, override, departures, crowd }: WhyFacts): boolean {
-  return [current, override, departures[0], crowd].some((fact) => fact !== undefined);
+function isKnown({ current, override, departures, crowd, suspect }: WhyFacts): boolean {
+  return [current, suspect, override, departures[0], crowd].some((fact) => fact !== undefined);
 }
 
 /**
@@ -455,8 +489,11 @@ export function crowdOf(
 }
 
 const VERBS: Readonly<Record<CrowdEvent['type'], string>> = {
-  ...{ joined: 'joined', lost: 'was lost', left: 'left', replaced: 'was replaced' },
-  suspect: 'fell silent',
+  joined: 'joined',
+  lost: 'was lost',
+  left: 'left',
+  replaced: 'was replaced',
+  suspect: 'became a suspect',
 };
 
 function describeCrowd(crowd: CrowdEvent, now: number): string[] {

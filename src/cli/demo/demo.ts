@@ -14,6 +14,7 @@ import {
   type RollEvent,
 } from '../../client/index.js';
 import { systemTime } from '../../time/system.js';
+import { isHealthy } from '../../types/instance.js';
 import type { Rollout } from '../../types/rollout.js';
 import { describeRollout } from '../../words/expected.js';
 import { place } from '../../words/names.js';
@@ -322,7 +323,7 @@ export class Caller {
   }
 
   #tick(): void {
-    const up = this.#discovery.instances.filter(({ state }) => state === 'UP').length;
+    const up = this.#discovery.instances.filter(isHealthy).length;
     for (let i = 0; i < up && this.#open.size < OPEN_MAX; i++) {
       const call = this.#call().finally(() => this.#open.delete(call));
       this.#open.add(call);

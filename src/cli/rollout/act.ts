@@ -4,6 +4,7 @@ import { isOver, nextOf, returned, rolloutFields, rolloutOf } from '../../roll/r
 import { isOfNew, splitOf, stageOf } from '../../roll/split.js';
 import { pause, within } from '../../time/waiting.js';
 import { isRollcallError } from '../../types/errors.js';
+import { isHealthy } from '../../types/instance.js';
 import type { Time } from '../../types/ports.js';
 import type { Rollout } from '../../types/rollout.js';
 import type { Split } from '../../types/split.js';
@@ -68,7 +69,7 @@ function firstOf(served: Served, before: Split | undefined, { version, steps }: 
 
 /** Without them all users have the version whatever its share, and old servers that come later would get most of them. */
 function checkOthers({ service, instances }: Served, split: Split): void {
-  if (instances.some((each) => each.state === 'UP' && !isOfNew(each, split))) return;
+  if (instances.some((each) => isHealthy(each) && !isOfNew(each, split))) return;
   const message = `all users of ${service} have ${nameOf(split)} already: no server of another version is UP`;
   throw new Failure(
     message,
@@ -173,7 +174,7 @@ function passOver(error: unknown): undefined {
 /** However well a version did, one that nobody runs gets no more users: its first server to come back would have all of them. */
 async function hasServer(client: Client, service: string, { split }: Rollout): Promise<boolean> {
   const { instances } = await client.instances(service);
-  return instances.some((each) => each.state === 'UP' && isOfNew(each, split));
+  return instances.some((each) => isHealthy(each) && isOfNew(each, split));
 }
 
 interface Stage {

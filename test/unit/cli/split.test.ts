@@ -25,7 +25,7 @@ function served(
       instance({ id: `v${version}-${i}`, tags: { version }, ...fields }),
     ),
   );
-  return { service: 'web', settings: SILENT, instances };
+  return { service: 'web', settings: SILENT, instances, suspects: [] };
 }
 
 const both = served({ 7: 18, 8: 2 });
@@ -103,6 +103,7 @@ test('a service that does not exist is said to begin with its first server', asy
   const client = {
     get: async () => undefined,
     instances: async () => ({ instances: [] }),
+    admin: { suspects: async () => [] },
     services: async () => [{ service: 'web' }],
   } as unknown as Client;
   const { message, remedy } = await readServed(client, 'shop').catch((error) => error);
@@ -153,6 +154,14 @@ test('what it does is said by server', () => {
   `);
 });
 
+test('a side whose instances all have weight 0 is not described as getting a share', () => {
+  const instances = [...served({ 7: 2 }).instances, ...served({ 8: 1 }, { weight: 0 }).instances];
+  const split = { tag: 'version', value: '8', weight: 5, seed: 's' };
+  expect(describeSplit({ ...both, instances }, split)).toEqual([
+    expect.stringContaining('the others serve all users'),
+  ]);
+});
+
 test('the list of instances says who has which users', () => {
   const { columns, row } = withSides({ tag: 'version', value: '8', weight: 0.07, seed: 's' });
   const shown = served({ 7: 1, 8: 1 }).instances.map((one) => [
@@ -178,6 +187,7 @@ test('a member that hangs does not hold up the list of instances: only one is as
   const client = {
     get: async () => undefined,
     instances: async () => ({ instances: both.instances }),
+    admin: { suspects: async () => [] },
   } as unknown as Client;
   const shown = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
   try {

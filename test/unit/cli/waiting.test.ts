@@ -43,3 +43,9 @@ it.each<[Goal, Parameters<typeof isReached>[1], string]>([
 ])('%j in %j reads: %s', (goal, seen, _summary) => {
   expect(describeFound(goal, seen)).toMatchSnapshot();
 });
+
+it('does not count a suspect as UP', () => {
+  const seen = { state: 'LIVE', instances: [instance({ id: 'blue', suspect: true })] } as const;
+  expect([isReached(BLUE, seen), isReached({ ...THREE, min: 1 }, seen)]).toEqual([false, false]);
+  expect(describeFound(BLUE, seen)).toBe('blue is SUSPECT');
+});

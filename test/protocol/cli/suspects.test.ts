@@ -1,0 +1,173 @@
+/** The commands that show, use and end suspects, against one member whose clock the test advances. */
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { ClusterSource } from '../../../src/cli/mirror/cluster-source.js';
+import { createProgram } from '../../../src/cli/program.js';
+import { begin } from '../../../src/cli/rollout/act.js';
+import { services } from '../../../src/rpc/definitions.js';
+import { connect } from '../../support/client.js';
+import { Harness } from '../../support/doors/grpc/harness.js';
+import { mentioning } from '../../support/errors.js';
+
+const { Catalog } = services;
+const service = 'web';
+let harness: Harness;
+let lastPort = 0;
+
+beforeEach(async () => {
+  harness = await Harness.start();
+});
+afterEach(() => harness.stop());
+
+/** Returns standard output and standard error together. */
+async function rollcall(line: string): Promise<string> {
+  let printed = '';
+  const spies = [process.stdout, process.stderr].map((stream) =>
+    vi.spyOn(stream, 'write').mockImplementation((text, ...rest) => {
+      printed += text;
+      for (const callback of rest) if (typeof callback === 'function') callback();
+      return true;
+    }),
+  );
+  const words = [...line.split(' '), '--endpoints', harness.address];
+  try {
+    await (await createProgram(words)).parseAsync(words, { from: 'user' });
+  } finally {
+    for (const spy of spies) spy.mockRestore();
+  }
+  return printed;
+}
+
+function instance(id: string, version: string) {
+  return { service, id, address: '10.0.0.1', port: ++lastPort, tags: { version } };
+}
+
+async function addHealthy(id: string, version = '7'): Promise<string> {
+  const registered = await harness.call(Catalog.Register, {
+    ...instance(id, version),
+    static: true,
+  });
+  return registered.instance!.url;
+}
+
+const suspects = async () => (await harness.call(Catalog.Suspects, { service })).suspects;
+
+async function addSuspects(ids: string, expected: 'served' | 'unserved', version = '7') {
+  for (const id of ids)
+    await harness.call(Catalog.Keep, { ...instance(id, version), ttlMs: 2_000 });
+  await harness.advanceUntil(async () => {
+    const matching = (await suspects()).filter(({ served }) => served === (expected === 'served'));
+    return matching.length === ids.length;
+  });
+}
+
+describe('with suspects beside a healthy instance', () => {
+  beforeEach(async () => {
+    await addHealthy('h');
+    await addSuspects('abc', 'unserved');
+  });
+
+  it('why explains that a suspect is remembered but not served', async () => {
+    expect(await rollcall('why web/a')).toEqual(
+      mentioning('session timed out', 'not served, because web has 1 healthy instance', 'until'),
+    );
+    const { suspect } = JSON.parse(await rollcall('why web/a -o json'));
+    expect(Date.parse(suspect.expiryTime) - Date.parse(suspect.timeoutTime)).toBe(300_000);
+  });
+
+  it('instances counts the suspects that it does not list', async () => {
+    expect(await rollcall('instances web')).toContain('3 suspects remembered but not served');
+  });
+
+  it('deregister --suspects ends unlisted suspects, and its dry run counts them', async () => {
+    expect(await rollcall('deregister web --suspects --dry-run')).toContain('3 suspects of web');
+    expect(await suspects()).toHaveLength(3);
+    expect(await rollcall('deregister web --suspects --reason off')).toContain('3 suspects of web');
+    expect(await suspects()).toEqual([]);
+  });
+
+  it('--minimum-healthy serves them, why says so, and url still prints the healthy one', async () => {
+    await rollcall('services set web --minimum-healthy 50');
+    await harness.advanceUntil(async () => (await suspects()).every(({ served }) => served));
+    expect(await rollcall('why web/a')).toContain('served, because fewer than 50%');
+    const healthy = `http://10.0.0.1:${lastPort - 3}\n`;
+    for (let i = 0; i < 8; i++) expect(await rollcall('url web')).toBe(healthy);
+  });
+
+  it('--suspect-timeout 0 ends them, and is shown with the settings', async () => {
+    const changed = await rollcall('services set web --suspect-timeout 0');
+    expect(changed).toContain('suspect timeout: 5m (default) -> off');
+    expect(await rollcall('services show web')).toMatch(/suspect timeout +off/);
+    await harness.advanceUntil(async () => (await suspects()).length === 0);
+  });
+});
+
+describe('with only suspects', () => {
+  beforeEach(() => addSuspects('abc', 'served'));
+
+  it('why explains that a suspect is served as a last resort', async () => {
+    const text = await rollcall('why web/a');
+    expect(text).toContain('served, because web has no healthy instance');
+    expect(text).not.toContain('leaves the roll');
+  });
+
+  it('why does not report the placeholder session after a suspect has been unlisted', async () => {
+    await addHealthy('h');
+    await harness.advanceUntil(async () => (await suspects()).every(({ served }) => !served));
+    expect(await rollcall('why web/a')).toContain('was served as a suspect, and did not register');
+  });
+
+  it('url fails with NO_INSTANCE', async () => {
+    await expect(rollcall('url web')).rejects.toMatchObject({ code: 'NO_INSTANCE' });
+  });
+
+  it('a mirror copies them as DOWN', async () => {
+    const lists = new ClusterSource([harness.address]).follow(new AbortController().signal);
+    const { value: read } = await lists.next();
+    expect(read().instances).toMatchObject(Array(3).fill({ state: 'DOWN' }));
+    await lists.return(undefined);
+  });
+});
+
+describe('split, when the old version has only unlisted suspects', () => {
+  const weight = async () =>
+    (await harness.call(Catalog.GetService, { service })).settings!.fields['split.weight'];
+
+  beforeEach(async () => {
+    await addHealthy('h', '8');
+    await rollcall('split web version=8 --weight 100');
+    await addSuspects('abc', 'unserved');
+  });
+
+  it('moves traffic to it only with --yes', async () => {
+    const refusal = { remedy: mentioning('--yes') };
+    await expect(rollcall('split web version=8 --weight 0')).rejects.toMatchObject(refusal);
+    expect(await weight()).toBe('100');
+    await rollcall('split web version=8 --weight 0 --yes');
+    expect(await weight()).toBe('0');
+    await rollcall('split web version=8 --weight 100');
+    expect(await weight()).toBe('100');
+  });
+
+  it('--dry-run warns, and shows that the suspects would be served', async () => {
+    expect(await rollcall('split web version=8 --weight 0 --dry-run')).toEqual(
+      mentioning('needs --yes', 'others: 3 suspects, each with 33.33 %'),
+    );
+    expect(await weight()).toBe('100');
+  });
+
+  it('asks for confirmation before a new split gives those suspects a share', async () => {
+    const refusal = { remedy: mentioning('--yes') };
+    await expect(rollcall('split web version=7 --weight 5')).rejects.toMatchObject(refusal);
+  });
+});
+
+it('a rollout is taken back without confirmation when the old version has only suspects', async () => {
+  await addHealthy('old');
+  await addHealthy('new', '8');
+  await using client = connect([harness.address]);
+  await begin(client, service, { version: 'version=8', steps: [5, 100], everyMs: 60_000 });
+  await addSuspects('abc', 'unserved');
+  await harness.call(Catalog.Deregister, { service, id: 'old' });
+  await rollcall('rollout undo web');
+  expect((await client.admin.service(service)).settings.fields['split.weight']).toBe('0');
+});
