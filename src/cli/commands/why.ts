@@ -131,19 +131,24 @@ function describeKept({ why, until }: Kept, now: number): string {
 
 export function describeWhy(facts: WhyFacts, now: number): string[] {
   const last = facts.departures.at(-1);
-  const { current, override, crowd, record, suspect } = facts;
+  const { current, override, crowd, record } = facts;
   return [
     presence(facts, now),
     ...(current?.starting === undefined ? [] : [describeStarting(current.starting)]),
     ...(current === undefined ? [] : describeUnreachable(current)),
     ...(current?.kept === undefined ? [] : [describeKept(current.kept, now)]),
-    ...(suspect === undefined ? [] : describeSuspect(suspect.remembered, suspect.service, now)),
+    // For an instance that has left, this follows how it left.
+    ...(current === undefined && last !== undefined ? [] : describeSuspicion(facts, now)),
     ...(override === undefined ? [] : [describeOverride(override, now)]),
     ...(last === undefined ? [] : departure(last, facts, now)),
     ...(crowd === undefined ? [] : describeCrowd(crowd, now)),
     ...flapping(facts, now),
     ...(last === undefined ? [describeReach(facts.service, record, now)] : []),
   ];
+}
+
+function describeSuspicion({ suspect }: WhyFacts, now: number): string[] {
+  return suspect === undefined ? [] : describeSuspect(suspect.remembered, suspect.service, now);
 }
 
 function presence({ service, id, current, override }: WhyFacts, now: number): string {
@@ -205,7 +210,9 @@ function departure(last: DepartureView, facts: WhyFacts, now: number): string[] 
   const was = `It was at ${place(last)}, and had joined at revision ${last.createRevision}.`;
   return [
     `${verb} ${when}: ${describeReason(last)}.`,
-    ...(current === undefined ? [was] : [comeback(last, current, now)]),
+    ...(current === undefined
+      ? [was, ...describeSuspicion(facts, now)]
+      : [comeback(last, current, now)]),
     ...(refusals.length === 0
       ? []
       : [`Before that, members refused a caller from its address: ${refusals.join('; ')}.`]),
