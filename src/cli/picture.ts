@@ -4,8 +4,8 @@
  */
 import type * as api from '../client/index.js';
 import { type FailureOutcome, isRollcallError, RollcallError } from '../types/errors.js';
+import { isHealthy } from '../types/instance.js';
 import { compareHealth } from '../types/service-health.js';
-import { shownState } from '../words/names.js';
 import { mergePast, tellStayed } from '../words/past.js';
 import { isWithoutQuorum, type MemberView, type Picture, type Reach } from '../words/standing.js';
 import { note } from './output.js';
@@ -217,5 +217,5 @@ export async function readUnhealthy(client: api.Client, hasQuorum: boolean) {
 
 /** Of a suspect nobody knows whether it is still UP. */
 export function countUp(instances: readonly api.Instance[]): number {
-  return instances.filter((instance) => shownState(instance) === 'UP').length;
+  return instances.filter(isHealthy).length;
 }
