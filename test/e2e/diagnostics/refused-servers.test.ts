@@ -59,8 +59,8 @@ async function untilRefused(id: string, credentials: readonly string[], end: () 
     (await processes.run(...trusting, 'why', `web/${id}`, ...flags)).out;
   const isRegistered = async () => JSON.parse(await ask('-o', 'json')).onRoll;
   await expect.poll(isRegistered, { timeout: 20_000 }).toBe(false);
-  // The first three lines say when and how it left; the refusal and the advice follow.
-  const why = (await ask()).split('\n').slice(3).join('\n');
+  // The refusal and the advice come last, after how it left and whether it is a suspect.
+  const why = (await ask()).trimEnd().split('\n').slice(-2).join('\n');
   return { said: server.err, why: stable(why) };
 }
 
