@@ -9,7 +9,7 @@ import type { Service } from '../server/service.js';
 import { ANY_VERSION, type SetSettings } from '../types/command.js';
 import { invalid, RollcallError } from '../types/errors.js';
 import { asRevision } from '../types/ids.js';
-import type { InstanceFilter, InstanceSpec, InstanceState } from '../types/instance.js';
+import type { Instance, InstanceFilter, InstanceSpec, InstanceState } from '../types/instance.js';
 import type { Creation } from '../types/node.js';
 import { nameProblem } from '../types/path.js';
 import type { ServiceSettings } from '../types/settings.js';
@@ -100,18 +100,19 @@ export const CATALOG: OperationsOf<
   Deregister: change(deregisterBody, done),
   Instances: read(
     'nodes',
-    ({ service, after: token, filter, limit }) => {
+    ({ service, after: token, filter, limit, appliesSplits }) => {
       const filtered = filterFrom(filter);
       if (filtered instanceof RollcallError) return filtered;
       const after = placeFrom(token);
       if (after instanceof RollcallError) return after;
-      return serviceProblem(service) ?? { type: 'instances', service, after, limit };
+      const routing = appliesSplits ? {} : { effective: { filter: filtered } };
+      return serviceProblem(service) ?? { type: 'instances', service, after, limit, ...routing };
     },
-    ({ nodes = [], more }, { filter }) => {
+    ({ nodes = [], more, weights }, { filter }) => {
       const instances = instancesOf(nodes, filterFrom(filter) as InstanceFilter | undefined);
       const last = more ? nodes.at(-1) : undefined;
       return {
-        instances: instances.map(instanceMessage),
+        instances: withWeights(instances, weights).map(instanceMessage),
         nextAfter: last ? placeToken(last.stat) : '',
       };
     },
@@ -204,6 +205,18 @@ export const CATALOG: OperationsOf<
     },
   ),
 };
+
+/** The instances that have an entry in `weights`, with that weight. */
+function withWeights(
+  instances: readonly Instance[],
+  weights: ReadonlyMap<string, number> | undefined,
+): readonly Instance[] {
+  if (weights === undefined) return instances;
+  return instances.flatMap((instance) => {
+    const weight = weights.get(instance.id);
+    return weight === undefined ? [] : { ...instance, weight };
+  });
+}
 
 /** Undefined: nothing is filtered. */
 export function filterFrom(

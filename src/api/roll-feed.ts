@@ -79,6 +79,17 @@ export class RollFeed<Message> {
     return true;
   }
 
+  /**
+   * Ends the input: `next` returns only what is waiting. Returns the revision of a `live` message
+   * that has not been sent, which is now the caller's to send.
+   */
+  stop(): Revision | undefined {
+    const live = this.#live;
+    this.#live = undefined;
+    this.#assembling = undefined;
+    return live;
+  }
+
   /** What may be said at once, when the reader takes it. The rest waits for `next`. */
   take(delivery: Delivery, hasRoom: boolean): readonly Message[] {
     const passes = hasRoom && this.#isQuiet();

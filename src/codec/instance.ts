@@ -21,6 +21,7 @@ export const SERVICES_ROOT = '/services';
 const WEIGHT_MAX = 2 ** 32 - 1;
 
 const UTF8_ENCODER = new TextEncoder();
+const UTF8_DECODER = new TextDecoder();
 
 /** What a node says of an instance. A claim says it anew, and so takes the suspicion away. */
 type Said = InstanceSpec & Pick<Instance, 'suspect' | 'restored'>;
@@ -156,6 +157,13 @@ export function instanceAt(
 /** Others write nodes of the catalog too, as Curator does: whoever nobody can call is not to be picked. */
 function stateOnRoll(spec: InstanceSpec): InstanceState {
   return spec.port > 0 && placeProblem(spec) === undefined ? spec.state : 'DOWN';
+}
+
+const ZERO_WEIGHT_OR_RESTORED = /"(?:weight"\s*:\s*-?0|suspect"\s*:\s*true)/;
+
+/** False if the data holds neither weight 0 nor a restored instance. Far cheaper than decoding. */
+export function mayNeedRouting(data: Uint8Array): boolean {
+  return ZERO_WEIGHT_OR_RESTORED.test(UTF8_DECODER.decode(data));
 }
 
 /** Where an instance is, without reading the rest of it. */

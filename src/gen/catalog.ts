@@ -4,10 +4,18 @@ import type { Override, Stale } from './tree.js';
 
 export type Catalog = {
   readonly Services: Method<ServicesRequest, ServicesResponse>;
+  /**
+   * The effective instances of a service: send traffic to those in state UP, in proportion to their
+   * weights, and none to those with weight 0. See `applies_splits`.
+   */
   readonly Instances: Method<InstancesRequest, InstancesResponse>;
   /**
    * The instances of a service first, then every join, change and leave. A reader that does not keep up
    * is told of each instance's latest change only (`coalesced`).
+   * The instances are the effective ones, as for Instances. Under a split a joining instance gets a
+   * weight on the scale of those already sent. Other weights are sent again, as CHANGE, when the
+   * split changes or a side's share is more than 2 % (relative) off. A marked snapshot may come at
+   * any time, and replaces the list.
    */
   readonly Subscribe: Method<SubscribeRequest, SubscribeResponse>;
   /**
@@ -86,6 +94,10 @@ export interface Instance {
   readonly protocol: string;
   /** protocol://address:port/base_path */
   readonly url: string;
+  /**
+   * Its share of the traffic, relative to the other instances in state UP; 0 means none. Instances
+   * and Subscribe return the effective weight, unless the request sets `applies_splits`.
+   */
   readonly weight: number;
   readonly zone: string;
   readonly tags: Readonly<Record<string, string>>;
@@ -107,9 +119,9 @@ export interface Instance {
   /** In force over it. */
   readonly override: Override | undefined;
   /**
-   * It may be gone: it came back with a backup, or its server fell silent with too many others, and has not claimed its
-   * place since. Use it when the others are too few. Who knows a list from before a restore goes on with that until
-   * claims come.
+   * It may be dead: it timed out, or was restored from a backup, and has not registered since. One
+   * that timed out is listed only while it is served as a last resort. Route to a suspect by its
+   * state and effective weight, but do not count it as healthy.
    */
   readonly suspect: boolean;
 }
@@ -118,7 +130,10 @@ export interface Instance {
 export interface ServiceSettings {
   /** Name of the balancing policy; empty: the caller's own. */
   readonly policy: string;
-  /** Per cent of the instances that must be UP; below it callers use all of them. 0: unset. */
+  /**
+   * The protection threshold: while fewer than this percentage of the healthy and suspect instances
+   * are healthy, suspects are served too. Drained and failed instances never are. 0: unset.
+   */
   readonly minimumHealthy: number;
   /** Free form. */
   readonly fields: Readonly<Record<string, string>>;
@@ -309,6 +324,15 @@ export interface InstancesRequest {
   readonly limit: number;
   /** From `next_after`. */
   readonly after: string;
+  /**
+   * The client applies the routing rule itself, and gets all instances with their registered weights.
+   * Otherwise it gets the effective instances, computed after the filter and over all pages:
+   * - the weights give each side of a split its share;
+   * - at 0 % or 100 % the idle side is left out, unless the other has no instance in state UP;
+   * - if all instances in state UP have weight 0, they have equal positive weights;
+   * - restored instances have weight 0 once half of the instances have registered again.
+   */
+  readonly appliesSplits: boolean;
 }
 
 export interface InstancesResponse {
@@ -325,8 +349,12 @@ export interface SubscribeRequest {
   /**
    * Not 0: only what happened after this revision, while the history reaches that far. With a filter, a CHANGE
    * or a LEAVE may then be of an instance that did not pass before.
+   * If the effective instances differ from the registered ones, or may have at that revision, the
+   * stream begins with a marked snapshot instead.
    */
   readonly afterRevision: number;
+  /** As in InstancesRequest. Such a client finds the split in `settings`. */
+  readonly appliesSplits: boolean;
 }
 
 export interface SubscribeResponse {
@@ -365,7 +393,8 @@ export interface InstanceChange {
   readonly instance: Instance | undefined;
   /**
    * Of a leave: closed, disconnected, expired, deregistered, revoked, restored; or filtered, when it
-   * is still there and no longer passes the filter.
+   * is still there and no longer passes the filter, or is on the idle side of a split; or unknown,
+   * when the subscriber was so slow that the reason is no longer kept.
    */
   readonly reason: string;
 }

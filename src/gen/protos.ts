@@ -473,6 +473,7 @@ message InstancesRequest {
   InstanceFilter filter = 4;
   uint32 limit = 5;
   string after = 6;
+  bool applies_splits = 7;
 }
 message InstancesResponse {
   repeated Instance instances = 1;
@@ -483,6 +484,7 @@ message SubscribeRequest {
   string service = 1;
   InstanceFilter filter = 2;
   uint64 after_revision = 3;
+  bool applies_splits = 4;
 }
 message SubscribeResponse {
   oneof kind {

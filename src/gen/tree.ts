@@ -384,7 +384,11 @@ export interface Event {
   readonly type: number;
   /** The node after the change; of a deleted node, what it was last. */
   readonly node: Node | undefined;
-  /** client, close, expiry, grace, operator, takeover, reap, revoke, denied, restore, loss. */
+  /**
+   * client, close, expiry, grace, operator, takeover, reap, revoke, denied, restore, loss, reclaim.
+   * loss: an instance that timed out is listed as a suspect (created or changed), or no longer listed
+   * (deleted). reclaim: a registration took over a listed suspect (changed).
+   */
   readonly cause: string;
   readonly override: Override | undefined;
 }

@@ -15,11 +15,11 @@ import { isInShare, type Side, sideOf, splitOf } from './split.js';
 
 const PERCENT = 100;
 /** The largest weight of an SRV record. */
-const WEIGHT_MAX = 65_535;
+export const WEIGHT_MAX = 65_535;
 /** Instances from a backup receive traffic until this percentage has registered again. */
 const RESTORED_UNTIL_PERCENT = 50;
 /** Filters whose results are cached for one revision of a service. */
-const CACHED_FILTERS_MAX = 64;
+export const CACHED_FILTERS_MAX = 64;
 
 /** The fields of an instance that routing reads. */
 export interface Routable
@@ -143,6 +143,14 @@ export function effectiveInstances<T extends Routable>(
       const weight = selected.has(instance) ? weightOf(instance) : 0;
       return weight === instance.weight ? instance : { ...instance, weight };
     });
+}
+
+/**
+ * Whether an instance can make `effectiveInstances` differ from its input without a split. A list
+ * that has none can be passed on change by change.
+ */
+export function needsRouting({ weight, restored }: Routable): boolean {
+  return weight === 0 || restored === true;
 }
 
 /** Whether an element of `effectiveInstances` is an endpoint. It may be a suspect. */

@@ -460,7 +460,7 @@ function joinParts(options: CoreOptions, whole: Whole) {
   const events = { wake, sessionEnded, lacked, isUnsound };
   const given = { state, clock, rounds, changes: entrance, countdowns: leading, events };
   const clients = joinClients({ ...given, peers, members: whole.members }, { ...tuning, boot });
-  const { reads, watches, counts, sessions, intake, host, gate } = clients;
+  const { reads, watches, counts, routing, sessions, intake, host, gate } = clients;
 
   const recent = new RecentEvents(state, clock.wallMs());
   const readers = new SlowReaders(clock, peers);
@@ -485,7 +485,7 @@ function joinParts(options: CoreOptions, whole: Whole) {
     marks.applied(revision, clock.nowMs());
     integrity.marked(revision);
   };
-  const told = { watches, counts, recent, leading };
+  const told = { watches, counts, routing, recent, leading };
   const applied = { ...told, state, changes, reads, sessions, gate, leadersApplied };
   const applier = new Applier(applied, options.appliedAt, tuning.knownVersion);
   const { status } = whole;

@@ -14,6 +14,7 @@ import { isRollcallError, RollcallError } from '../types/errors.js';
 import { DEFAULT_CLUSTER, type History } from '../types/history.js';
 import type { MemberId } from '../types/ids.js';
 import type { Configuration } from '../types/log.js';
+import { fullName, rootFor } from '../types/namespace.js';
 import type { PeerMessage, Remembered } from '../types/peer.js';
 import type { Logger, Random, Time } from '../types/ports.js';
 import { listCallers } from './clients/callers.js';
@@ -32,6 +33,7 @@ import type {
   Attachment,
   AttachOptions,
   MemberView,
+  RoutingQuestion,
   Service,
   ServiceStatus,
   Sink,
@@ -183,6 +185,14 @@ export class Member implements Service, TransportHandler {
   };
 
   calls: Service['calls'] = (...asked) => this.core.parts.clients.calls.read(...asked);
+
+  isUnrouted(
+    { service, since }: RoutingQuestion,
+    asker: Pick<AttachOptions, 'identities' | 'namespace'>,
+  ): boolean {
+    const name = fullName(rootFor(asker), service);
+    return this.core.parts.clients.routing.isUnroutedSince(name, since);
+  }
 
   get readers(): Service['readers'] {
     return this.core.parts.readers;

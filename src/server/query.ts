@@ -6,7 +6,7 @@ import type { NamespaceView } from '../tree/view.js';
 import type { AccessMode, NamedRule, Verb, Verdict } from '../types/access.js';
 import type { Register } from '../types/command.js';
 import type { Revision, SessionId } from '../types/ids.js';
-import type { RememberedSuspect } from '../types/instance.js';
+import type { InstanceFilter, RememberedSuspect } from '../types/instance.js';
 import type {
   AclEntry,
   Creation,
@@ -38,6 +38,11 @@ interface Page<After = string> {
   readonly limit: number;
 }
 
+interface Routing {
+  /** Also asks for the effective weights of the instances that match the filter. */
+  readonly effective?: { readonly filter: InstanceFilter | undefined };
+}
+
 export type Query =
   | PointRead
   | (About<'list'> & Page & { readonly withData: boolean })
@@ -56,7 +61,7 @@ export type Query =
   /** All of them, in the default one. */
   | { readonly type: 'namespaces' }
   /** Instances in the order of joining, after one of them. */
-  | (AboutService<'instances'> & Page<Creation | undefined>)
+  | (AboutService<'instances'> & Page<Creation | undefined> & Routing)
   | (Page & { readonly type: 'services' })
   | AboutService<'service'>
   /** `service` empty: of all. `after` is "service/id". */
@@ -107,6 +112,8 @@ export type Answer =
       /** undefined: the parent does not exist. */
       readonly nodes: readonly TreeNode[] | undefined;
       readonly more: boolean;
+      /** The effective instances of the whole service by id, if routing may change the list. */
+      readonly weights?: ReadonlyMap<string, number>;
     }
   | {
       readonly type: 'names';

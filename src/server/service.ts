@@ -41,6 +41,14 @@ export interface Service {
   /** How calls went, as callers have told this member: of services that these may read. */
   calls(request: CallsQuestion, asker: Pick<AttachOptions, 'identities' | 'namespace'>): CallsPage;
   /**
+   * Whether the effective instances of a service are the registered ones, and it has had no split
+   * at the revision `since` or later. A sink may call it.
+   */
+  isUnrouted(
+    request: RoutingQuestion,
+    asker: Pick<AttachOptions, 'identities' | 'namespace'>,
+  ): boolean;
+  /**
    * What has happened since `from`, milliseconds since 1970, as this member saw it. Of an instance, "service/id": only the crowd
    * in which it left last, which names it alone.
    */
@@ -56,6 +64,11 @@ export interface Service {
    * for, whoever may read it. Throws RollcallError. The state is held on disk until it is read to the end or left.
    */
   backup(): AsyncIterable<Uint8Array>;
+}
+
+export interface RoutingQuestion {
+  readonly service: string;
+  readonly since: number;
 }
 
 /** Who asks for services again and again does not hear of a change at once. */

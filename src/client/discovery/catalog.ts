@@ -115,7 +115,7 @@ export async function readInstances(
   const filter = filterMessage(options.filter);
   const read = (response: OperationResponse) => answered(response, response.instances);
   const pages = await readPages(host, options, (after, terms) => {
-    const instances = { service, ...terms, filter, limit: 0, after };
+    const instances = { service, ...terms, filter, limit: 0, after, appliesSplits: true };
     return plan({ body: { instances }, isWrite: false, bytes: lengthOf(service) + 64, read });
   });
   const { revision } = pages.at(-1)!;

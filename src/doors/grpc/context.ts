@@ -7,6 +7,7 @@ import { type Fault, faultsTo } from '../../api/attach.js';
 import { Holds } from '../../api/hold.js';
 import { KeptRegistrations } from '../../api/kept.js';
 import { Pulse } from '../../api/pulse.js';
+import { Rolls } from '../../api/rolls.js';
 import type { DoorContext, DoorMetrics, DoorTls } from '../../server/door.js';
 import type { Service } from '../../server/service.js';
 import { Bearers } from '../../trust/bearers.js';
@@ -38,6 +39,8 @@ export interface GrpcContext {
   readonly backups: { underWay: number };
   readonly snapshots: SnapshotQueue;
   readonly instances: InstanceBytes;
+  /** The services whose subscribers get effective instances. */
+  readonly rolls: Rolls;
   readonly pulse: Pulse;
   readonly bearers: Bearers;
   readonly examiner?: DoorContext['examiner'];
@@ -62,6 +65,7 @@ export function createContext(
     backups: { underWay: 0 },
     snapshots: new SnapshotQueue(ports),
     instances: new InstanceBytes(),
+    rolls: new Rolls(base),
     bearers: new Bearers({
       member: service.status().self.name,
       access: service.access,

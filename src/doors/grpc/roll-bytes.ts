@@ -15,8 +15,9 @@ import { codec } from '../../rpc/definitions.js';
 import { MessageWriter } from '../../rpc/message-writer.js';
 import type { Outgoing } from '../../rpc/shapes.js';
 import type { EventBatch } from '../../types/event.js';
+import { madeOnce } from '../../types/groups.js';
 import type { Revision } from '../../types/ids.js';
-import type { InstanceFilter } from '../../types/instance.js';
+import type { Instance, InstanceFilter } from '../../types/instance.js';
 import { ROLL_PART_BYTES_MAX } from '../../types/limits.js';
 import type { TreeNode } from '../../types/node.js';
 import { parentPath } from '../../types/path.js';
@@ -128,10 +129,60 @@ function changeMessage(change: RollChange): Outgoing<wire.InstanceChange> {
 
 const writer = new MessageWriter();
 
+type SnapshotFlags = Pick<ServiceSnapshot, 'marked' | 'isForeign'> & { readonly revision: number };
+
+const instanceBytes = madeOnce((instance: Instance) =>
+  codec('Instance').encode(instanceMessage(instance)),
+);
+
+/** Where the message that starts with the item at `from` ends. */
+function partEnd<T>(items: readonly T[], from: number, instanceOf: (item: T) => Instance): number {
+  let end = from;
+  for (let bytes = 0; end < items.length && bytes < ROLL_PART_BYTES_MAX; end++)
+    bytes += instanceBytes(instanceOf(items[end]!)).length;
+  return end;
+}
+
+/** A snapshot of effective instances. Each instance is encoded once for all subscribers. */
+export function* effectiveSnapshotBytes(
+  instances: readonly Instance[],
+  flags: SnapshotFlags,
+): Generator<Buffer> {
+  let from = 0;
+  do {
+    const end = partEnd(instances, from, (instance) => instance);
+    const encoded = instances.slice(from, end).map(instanceBytes);
+    yield snapshotBytes(encoded, { ...flags, more: end < instances.length });
+    from = end;
+  } while (from < instances.length);
+}
+
+/** The messages that have been encoded so far, by the index of their first change. */
+const partsOf = madeOnce(
+  (_: readonly RollChange[]) => new Map<number, { readonly end: number; readonly bytes: Buffer }>(),
+);
+
+/** Changes of effective instances. Each message is encoded once for all subscribers. */
+export function* effectiveChangesBytes(
+  changes: readonly RollChange[],
+  coalesced: boolean,
+): Generator<Buffer> {
+  const parts = partsOf(changes);
+  for (let from = 0; from < changes.length; from = parts.get(from)!.end) {
+    if (!parts.has(from)) {
+      const end = partEnd(changes, from, ({ instance }) => instance);
+      const flags = { revision: changes[from]!.revision, more: end < changes.length, coalesced };
+      const part = { ...flags, changes: changes.slice(from, end).map(changeMessage) };
+      parts.set(from, { end, bytes: subscribeBytes({ changes: part }) });
+    }
+    yield parts.get(from)!.bytes;
+  }
+}
+
 /** A SubscribeResponse of a snapshot whose instances are encoded already. */
 function snapshotBytes(
   instances: readonly Buffer[],
-  flags: Pick<ServiceSnapshot, 'revision' | 'marked' | 'isForeign'> & { readonly more: boolean },
+  flags: SnapshotFlags & { readonly more: boolean },
 ): Buffer {
   const snapshot = writer.begin(tags.SUBSCRIBE_RESPONSE_SNAPSHOT);
   for (const instance of instances) writer.block(tags.INSTANCE_SNAPSHOT_INSTANCES, instance);
@@ -143,6 +194,6 @@ function snapshotBytes(
   return writer.take();
 }
 
-function subscribeBytes(response: Outgoing<wire.SubscribeResponse>): Buffer {
+export function subscribeBytes(response: Outgoing<wire.SubscribeResponse>): Buffer {
   return codec('SubscribeResponse').encode(response);
 }

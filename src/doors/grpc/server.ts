@@ -72,6 +72,7 @@ export async function openGrpcDoor(
       await server.close(withinMs);
       health.stop();
       shared.callers.close();
+      shared.rolls.close();
     },
   };
 }

@@ -19,6 +19,7 @@ import { Gate, type Lack } from './gate.js';
 import { Intake, type IntakePorts } from './intake.js';
 import { DueConnections, Reads, type Rounds } from './reads.js';
 import { RollCounts } from './roll-counts.js';
+import { RoutingIndex } from './routing-index.js';
 import { createCertainty, SecondAsking } from './second-asking.js';
 import { createHealthReader } from './service-health.js';
 import { SessionReports, Sessions, type SessionsPorts } from './sessions.js';
@@ -52,10 +53,11 @@ export function joinClients(
   const whenCertain = (judge: () => void): void => certainty.ask(judge);
   const gate = new Gate(state, { noted: events.lacked, whenCertain });
   const counts = new RollCounts(state);
+  const routing = new RoutingIndex(state);
   const calls = new Calls({ state, gate, clock });
   const callCounts = new ClusterCallCounts({ ...ports, calls });
   const healthOf = createHealthReader({ counts, callCounts, clock });
-  const reads = new Reads({ ...ports, watches, gate, counts, healthOf, wake });
+  const reads = new Reads({ ...ports, watches, gate, counts, routing, healthOf, wake });
   const sessions = new Sessions({ ...ports, reports, ended: events.sessionEnded });
   const pulse = new Pulse({ ...ports, connections, reads, reports, gate, isUnsound }, bookmarkMs);
   const flushing = new Flushing({ ...ports, watches, wake });
@@ -79,6 +81,7 @@ export function joinClients(
   const intake = new Intake({ ...ports, ...asked }, limits);
   return {
     ...{ gate, watches, counts, calls, reports, reads, intake, certainty, sessions, pulse },
+    routing,
     callCounts,
     healthOf,
     connections: connections as ReadonlySet<ClientConnection>,

@@ -35,12 +35,14 @@ import { statFor } from '../watches/visibility.js';
 import type { WatchHub } from '../watches/watch-hub.js';
 import type { Gate } from './gate.js';
 import type { RollCounts } from './roll-counts.js';
+import type { RoutingIndex } from './routing-index.js';
 import type { HealthReader } from './service-health.js';
 
 interface Asker extends PointAsker {
   readonly gate: Pick<Gate, 'problem' | 'strangerProblem'>;
   readonly watches: Pick<WatchHub, 'subscribersOf'>;
   readonly counts: Pick<RollCounts, 'of'>;
+  readonly routing: Pick<RoutingIndex, 'weights'>;
   readonly healthOf: HealthReader;
 }
 
@@ -148,11 +150,14 @@ const QUERIES: { readonly [Type in Query['type']]: Row<Of<Type>> } = {
   },
   instances: {
     ...OF_SERVICE,
-    answer: (tree, { service, after, limit }, asker) => {
+    answer: (tree, { service, after, limit, effective }, asker) => {
       const page = { withData: true, order: 'creation' as const, ...(after && { after }) };
       const path = servicePath(service);
       const found = tree.children(path, { ...page, ...limitsOf({ limit }, asker) });
-      return listNodes(found ?? { nodes: [], more: false }, path, asker);
+      const answer = listNodes(found ?? { nodes: [], more: false }, path, asker);
+      if (effective === undefined || answer.type !== 'nodes') return answer;
+      const weights = asker.routing.weights(service, effective.filter);
+      return weights === undefined ? answer : { ...answer, weights };
     },
   },
   services: {

@@ -20,6 +20,7 @@ import { type ClientConnection, notApplied, type Slot } from './connection.js';
 import type { Gate } from './gate.js';
 import { bytesOf, evaluate } from './queries.js';
 import type { RollCounts } from './roll-counts.js';
+import type { RoutingIndex } from './routing-index.js';
 import type { HealthReader } from './service-health.js';
 
 interface ReadsPorts {
@@ -27,6 +28,7 @@ interface ReadsPorts {
   readonly rounds: Rounds;
   readonly watches: WatchHub;
   readonly counts: RollCounts;
+  readonly routing: RoutingIndex;
   readonly healthOf: HealthReader;
   readonly gate: Gate;
   readonly clock: Clock;
@@ -239,13 +241,23 @@ export class Reads {
   #perform(slot: Slot): void {
     const { work, connection, id, identities } = slot;
     if (work === undefined || slot.done !== undefined || connection.isClosed) return;
-    const { state, watches, gate, counts, healthOf } = this.#ports;
+    const { state, watches, gate, counts, routing, healthOf } = this.#ports;
     const { tree } = state;
     const { revision } = tree;
     switch (work.type) {
       case 'read': {
         const { session, root, hidesSuspects } = connection.speaker;
-        const asker = { identities, root, session, hidesSuspects, watches, gate, counts, healthOf };
+        const asker = {
+          identities,
+          root,
+          session,
+          hidesSuspects,
+          watches,
+          gate,
+          counts,
+          routing,
+          healthOf,
+        };
         const answer = evaluate(tree, work.query, asker);
         return this.finish(slot, { type: 'answer', id, answer, revision }, bytesOf(answer));
       }

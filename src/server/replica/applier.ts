@@ -21,6 +21,7 @@ import {
 import type { Gate } from '../clients/gate.js';
 import type { Reads } from '../clients/reads.js';
 import type { RollCounts } from '../clients/roll-counts.js';
+import type { RoutingIndex } from '../clients/routing-index.js';
 import type { Sessions } from '../clients/sessions.js';
 import type { RecentEvents } from '../timeline/recent-events.js';
 import type { WatchHub } from '../watches/watch-hub.js';
@@ -43,6 +44,7 @@ export interface ApplierPorts {
   readonly gate: Gate;
   readonly recent: RecentEvents;
   readonly counts: Pick<RollCounts, 'applied' | 'forget'>;
+  readonly routing: Pick<RoutingIndex, 'applied' | 'forget'>;
   readonly leading: { eventsApplied(events: ApplyResult['events']): void };
   /** What a leader had put into the log by itself, whoever it was. */
   leadersApplied(body: CommandBody, revision: Revision): void;
@@ -111,6 +113,7 @@ export class Applier {
     this.#done = 0;
     this.#ports.sessions.reconcile();
     this.#ports.counts.forget();
+    this.#ports.routing.forget();
     this.#ports.recent.recall();
   }
 
@@ -160,6 +163,7 @@ export class Applier {
     if (result.applied === undefined) return;
     this.#ports.watches.publish(result.events);
     this.#ports.counts.applied(result.events, context.time);
+    this.#ports.routing.applied(result.events);
     this.#ports.recent.applied(result, context.time);
     this.#ports.leading.eventsApplied(result.events);
     if (result.session !== undefined) sessions.changed(result.session);

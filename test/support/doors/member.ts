@@ -30,6 +30,7 @@ export function memberWith(status: Partial<ServiceStatus>, listen = '127.0.0.1:0
       answerWith: () => {},
       ask: () => Promise.reject(new Error('the HTTP door asks no other member')),
     },
+    isUnrouted: () => true,
     readers: { heard: () => {}, waitMs: () => 250 },
     clusterVersion: 1,
     access: OPEN_GATE,

@@ -95,10 +95,7 @@ export const LAYERS: readonly Layer[] = [
   ...SERVER_BASE.map((folder) => ({ folder, imports: ROOM })),
   { folder: 'server/disk', imports: ['types', 'storage'], packages: ['node:'] },
   { folder: 'server/watches', imports: ROOM },
-  {
-    folder: 'server/clients',
-    imports: [...ROOM, 'server/watches', 'roll/split.ts', 'roll/service-health.ts'],
-  },
+  { folder: 'server/clients', imports: [...ROOM, 'server/watches', 'roll'] },
   { folder: 'server/timeline', imports: ROOM },
   {
     folder: 'server/machine',

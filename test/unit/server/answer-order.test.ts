@@ -3,6 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import { Reads, Rounds } from '../../../src/server/clients/reads.js';
 import { RollCounts } from '../../../src/server/clients/roll-counts.js';
+import { RoutingIndex } from '../../../src/server/clients/routing-index.js';
 import type { WatchStart } from '../../../src/server/service.js';
 import { asIndex } from '../../../src/types/ids.js';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/types/limits.js';
@@ -117,11 +118,13 @@ describe('an answer', () => {
     const { driver: state, hub: watches } = setting;
     const turns = { clock: { nowMs: () => 0, wallMs: () => 0 }, wake: () => {} };
     const counts = new RollCounts(state);
+    const routing = new RoutingIndex(state);
     const reads = new Reads({
       state,
       rounds,
       watches,
       counts,
+      routing,
       healthOf: () => healthOf(),
       gate: openGate(),
       ...turns,

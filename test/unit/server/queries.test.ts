@@ -42,6 +42,7 @@ const nobody = {
   counts: {
     of: () => ({ up: 0, starting: 0, draining: 0, down: 0, suspect: 0, since: 0 }),
   },
+  routing: { weights: () => undefined },
   healthOf: () => healthOf(),
   gate: openGate(),
 };

@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest';
 import { Reads, Rounds } from '../../../src/server/clients/reads.js';
 import { RollCounts } from '../../../src/server/clients/roll-counts.js';
+import { RoutingIndex } from '../../../src/server/clients/routing-index.js';
 import type { ReadRequest } from '../../../src/server/service.js';
 import { WatchHub } from '../../../src/server/watches/watch-hub.js';
 import { Tree } from '../../../src/tree/tree.js';
@@ -25,9 +26,11 @@ class Setting {
     const { rounds } = this;
     const state = { tree };
     const counts = new RollCounts(state);
+    const routing = new RoutingIndex(state);
     this.reads = new Reads({
       state,
       rounds,
+      routing,
       watches,
       counts,
       healthOf: () => healthOf(),

@@ -4,13 +4,20 @@
  */
 import type { Followed } from '../../../api/live-set.js';
 import type { RollChange } from '../../../roll/changes.js';
+import {
+  changesBetween,
+  type EffectiveView,
+  effectiveView,
+  isUnrouted,
+  registeredView,
+} from '../../../roll/effective-view.js';
 import { passes } from '../../../roll/filter.js';
 import type { RollSet } from '../../../roll/port.js';
-import { calledOf, splitOf } from '../../../roll/split.js';
 import { settingsMessage } from '../../../rpc/convert.js';
 import { toJson } from '../../../rpc/json.js';
 import { isRollcallError, RollcallError } from '../../../types/errors.js';
 import type { Instance, InstanceFilter } from '../../../types/instance.js';
+import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../types/limits.js';
 import type { Time } from '../../../types/ports.js';
 import { EventStream } from '../event-stream.js';
 import { partyOf, type Request } from './asked.js';
@@ -99,8 +106,10 @@ const toAll = new WeakMap<RollChange, string>();
 class Telling {
   readonly #filter: InstanceFilter | undefined;
   readonly #seen: EventId | undefined;
-  /** The last change that he was told of. */
-  #after: number | undefined;
+  /** The revision of the service that was sent last. */
+  #last: RollSet | undefined;
+  /** What the client has; undefined while that is the registered list. */
+  #view: EffectiveView | undefined;
   #settings: RollSet['settings'] | undefined;
   /** With a filter: those of whom he knows. */
   #known = new Set<string>();
@@ -116,16 +125,17 @@ class Telling {
   }
 
   knows({ changed }: RollSet): boolean {
-    return changed === this.#after;
+    return changed === this.#last?.changed;
   }
 
   /** Events; a long one comes in pieces. */
   *of(set: RollSet): Generator<string> {
     const { changed, history, settings } = set;
-    const changes = this.#missed(set);
-    if (changes === undefined) yield* this.#snapshot(set);
-    else yield* this.#changes(changes, history);
-    this.#after = changed;
+    const missed = this.#missed(set);
+    if (missed === undefined) yield* this.#snapshot(set);
+    else if (this.#view === undefined && isUnrouted(set)) yield* this.#changes(missed, history);
+    else yield* this.#effectiveChanges(set, missed);
+    this.#last = set;
     if (settings === this.#settings) return;
     this.#settings = settings;
     const { version, revision } = settings;
@@ -136,34 +146,46 @@ class Telling {
 
   /** Undefined: only a snapshot says it. Of whom a reader with a filter knew before he came again, nobody knows. */
   #missed(set: RollSet): readonly RollChange[] | undefined {
-    if (this.#isSplit(set)) return undefined;
-    if (this.#after !== undefined) return set.since(this.#after);
+    if (this.#last !== undefined) return set.since(this.#last.changed);
     if (this.#filter !== undefined || this.#seen?.history !== set.history) return undefined;
     const { revision } = this.#seen;
+    // The weights that the client has from an earlier stream are unknown.
+    if (!isUnrouted(set) || set.settings.revision > revision) return undefined;
     return revision === set.changed ? [] : set.since(revision);
   }
 
-  /** While two versions share the users, one server more or less gives the others other weights; at its end all are shown again. */
-  #isSplit({ settings }: RollSet): boolean {
-    if (splitOf(settings) !== undefined) return true;
-    if (this.#settings !== undefined) return splitOf(this.#settings) !== undefined;
-    return this.#seen !== undefined && settings.revision > this.#seen.revision;
+  /** Records what the client is about to have. */
+  #remember(set: RollSet, view: EffectiveView): void {
+    this.#view = isUnrouted(set) ? undefined : view;
+    const isTracked = this.#filter !== undefined && this.#view === undefined;
+    this.#known = new Set(isTracked ? view.entries.keys() : []);
   }
 
-  #instances(set: RollSet): readonly Instance[] {
-    const instances = calledOf(set, this.#filter);
-    if (this.#filter !== undefined) this.#known = new Set(instances.map(({ id }) => id));
-    return instances;
+  *#effectiveChanges(set: RollSet, missed: readonly RollChange[]): Generator<string> {
+    const from = this.#view ?? registeredView(this.#last!, this.#filter);
+    const view = effectiveView(set, this.#filter, from);
+    this.#remember(set, view);
+    const changes = changesBetween(from, view, { service: set, missed });
+    if (changes.length === 0) return;
+    const { history, changed: revision } = set;
+    yield `id: ${history}:${revision}\nevent: changes\ndata: {"revision":${revision},"changes":[`;
+    for (let i = 0; i < changes.length; i += HTTP_INSTANCES_AT_ONCE_MAX) {
+      const piece = changes.slice(i, i + HTTP_INSTANCES_AT_ONCE_MAX);
+      yield `${i === 0 ? '' : ','}${piece.map(changeText).join(',')}`;
+    }
+    yield ']}\n\n';
   }
 
   /** Marked: it replaces what he knew. */
   *#snapshot(set: RollSet): Generator<string> {
     const { changed: revision, history } = set;
-    const isFirst = this.#after === undefined;
+    const isFirst = this.#last === undefined;
     const marked = !isFirst || this.#seen !== undefined;
     const otherHistory = isFirst && marked && this.#seen?.history !== history;
+    const view = effectiveView(set, this.#filter, this.#view);
+    this.#remember(set, view);
     yield `id: ${history}:${revision}\nevent: snapshot\ndata: {"instances":[`;
-    yield* instancesTexts(this.#instances(set));
+    yield* instancesTexts(view.instances);
     yield `],"revision":${revision},"marked":${marked},"otherHistory":${otherHistory}}\n\n`;
   }
 

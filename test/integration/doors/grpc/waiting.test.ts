@@ -4,11 +4,12 @@
  */
 import { EventEmitter } from 'node:events';
 import { status } from '@grpc/grpc-js';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { createContext } from '../../../../src/doors/grpc/context.js';
 import { subscribe } from '../../../../src/doors/grpc/subscription.js';
 import { portsOf } from '../../../../src/doors/ports.js';
 import type { SubscribeResponse } from '../../../../src/gen/index.js';
+import { fieldsOf } from '../../../../src/roll/split.js';
 import { codec, services } from '../../../../src/rpc/definitions.js';
 import { systemTime } from '../../../../src/time/system.js';
 import { SNAPSHOTS_AT_ONCE_MAX, SUBSCRIPTIONS_WAITING_MAX } from '../../../../src/types/limits.js';
@@ -153,4 +154,49 @@ it('a reader that takes nothing holds up the others for a moment only', async ()
     return prompt.kinds.length === 3;
   });
   for (const call of [...slow, prompt]) call.emit('cancelled');
+});
+
+/** Two subscribers that have read a snapshot under a split, and then stop reading. */
+async function stalledUnderSplit(service: string, waiting: { total: number }) {
+  await register(service, 'a', 1);
+  const fields = fieldsOf({ tag: 'version', value: '8', weight: 5, seed: 'x' });
+  await harness.call(services.Catalog.SetService, { service, settings: { fields } });
+  const context = contextWith(waiting);
+  const calls = [new HeldCall(service), new HeldCall(service)];
+  onTestFinished(() => {
+    for (const call of calls) call.emit('cancelled');
+    context.rolls.close();
+  });
+  for (const call of calls) subscribe(context, call as never);
+  await eventually(() => calls.every(({ kinds }) => kinds.length === 2));
+  await register(service, 'large');
+  await eventually(() => calls.every(({ kinds }) => kinds.length === 3));
+  return calls;
+}
+
+it('slow subscribers under a split share one outdated view, and get coalesced changes', async () => {
+  const waiting = { total: 0 };
+  const calls = await stalledUnderSplit('w5', waiting);
+  for (const id of ['b', 'c']) await register('w5', id, 1);
+  expect(waiting.total).toBe(2);
+  for (const call of calls) call.take();
+  const { changes } = calls[0]!.messages.findLast(({ kind }) => kind === 'changes')!;
+  expect(changes).toMatchObject({
+    coalesced: true,
+    changes: [{ instance: { id: 'b' } }, { instance: { id: 'c' } }],
+  });
+  expect(waiting.total).toBe(0);
+});
+
+it('a slow subscriber under a split gets a marked snapshot if the bound is exceeded', async () => {
+  const waiting = { total: SUBSCRIPTIONS_WAITING_MAX };
+  const [call] = await stalledUnderSplit('w6', waiting);
+  await register('w6', 'b', 1);
+  expect(waiting.total).toBe(SUBSCRIPTIONS_WAITING_MAX);
+  await eventually(() => {
+    call!.take();
+    return call!.shown === 1 + 3;
+  });
+  expect(call!.messages.findLast(({ snapshot }) => snapshot)!.snapshot!.marked).toBe(true);
+  expect(call!.errors).toEqual([]);
 });

@@ -1,0 +1,245 @@
+/** Subscribe, Instances and server-sent events return the effective instances of a service. */
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { suspectData } from '../../../src/codec/instance.js';
+import { ChangeType, type SubscribeRequest } from '../../../src/gen/index.js';
+import { fieldsOf } from '../../../src/roll/split.js';
+import { services } from '../../../src/rpc/definitions.js';
+import type { Outgoing } from '../../../src/rpc/shapes.js';
+import { HttpHarness } from '../../support/doors/http/asking.js';
+import { instanceNode } from '../../support/instance.js';
+
+const { Catalog, Tree } = services;
+let http: HttpHarness;
+beforeAll(async () => {
+  http = await HttpHarness.start();
+});
+afterAll(() => http.stop());
+
+let lastPort = 0;
+/** Ids that start with "new" are of the new version. */
+function register(service: string, id: string, weight = 100) {
+  const tags = { version: id.startsWith('new') ? '8' : '7' };
+  const message = { service, id, port: ++lastPort, static: true, takeover: true, tags, weight };
+  return http.harness.call(Catalog.Register, message);
+}
+
+function split(service: string, weight: number | undefined) {
+  const fields =
+    weight === undefined ? {} : fieldsOf({ tag: 'version', value: '8', weight, seed: 'x' });
+  return http.harness.call(Catalog.SetService, { service, settings: { fields } });
+}
+
+const deregister = (service: string, id: string) =>
+  http.harness.call(Catalog.Deregister, { service, id });
+
+async function create(service: string, ids: readonly string[], percent?: number): Promise<void> {
+  await Promise.all(ids.map((id) => register(service, id)));
+  if (percent !== undefined) await split(service, percent);
+}
+
+interface Weighted {
+  readonly id: string;
+  readonly weight: number;
+}
+
+const weightsOf = (instances: readonly Weighted[]) =>
+  Object.fromEntries(instances.map(({ id, weight }) => [id, weight]));
+
+const changeText = (type: string, { id, weight }: Weighted, reason: string) =>
+  `${type} ${id} ${reason || weight}`;
+
+interface Subscriber {
+  /** The next snapshot or list of changes. */
+  next(): Promise<unknown>;
+  /** Opens another stream that resumes after the last message that was read. */
+  resume(): Promise<Subscriber>;
+}
+
+type Request = Outgoing<SubscribeRequest> & { readonly service: string };
+
+async function overGrpc(request: Request): Promise<Subscriber> {
+  const stream = http.harness.follow(Catalog.Subscribe, request);
+  onTestFinished(() => stream.cancel());
+  let afterRevision = 0;
+  return {
+    next: async () => {
+      const { snapshot, changes } = await stream.next((it) => !!(it.snapshot ?? it.changes));
+      afterRevision = (snapshot ?? changes)!.revision;
+      if (snapshot) return { marked: snapshot.marked, weights: weightsOf(snapshot.instances) };
+      const nameOf = (type: number) => Object.entries(ChangeType).find(([, n]) => n === type)![0];
+      return changes!.changes.map((it) => changeText(nameOf(it.type), it.instance!, it.reason));
+    },
+    resume: () => overGrpc({ ...request, afterRevision }),
+  };
+}
+
+async function overSse(request: Request, headers = {}): Promise<Subscriber> {
+  const version = request.filter?.tags?.version;
+  const query = version === undefined ? '' : `?tag=version=${version}`;
+  const events = await http.follow(`/services/${request.service}${query}`, headers);
+  onTestFinished(() => events.close());
+  const next = async (): Promise<unknown> => {
+    const { event, data } = (await events.next())!;
+    if (event === 'snapshot') return { marked: data.marked, weights: weightsOf(data.instances) };
+    if (event !== 'changes') return next();
+    const changes: { type: string; instance: Weighted; reason: string }[] = data.changes;
+    return changes.map(({ type, instance, reason }) => changeText(type, instance, reason));
+  };
+  return { next, resume: () => overSse(request, { 'last-event-id': events.lastId }) };
+}
+
+describe.each([
+  ['grpc', overGrpc],
+  ['sse', overSse],
+])('a %s subscriber', (protocol, subscribe) => {
+  test('follows a split from its start through a rollback to its removal', async () => {
+    const service = `${protocol}-rollout`;
+    await create(service, ['old', 'new']);
+    const stream = await subscribe({ service });
+    expect(await stream.next()).toEqual({ marked: false, weights: { old: 100, new: 100 } });
+    await split(service, 0);
+    expect(await stream.next()).toEqual(['LEAVE new filtered']);
+    await split(service, 20);
+    expect(await stream.next()).toEqual(['CHANGE old 65535', 'JOIN new 16384']);
+    await split(service, 0);
+    expect(await stream.next()).toEqual(['LEAVE new filtered', 'CHANGE old 100']);
+    await split(service, undefined);
+    expect(await stream.next()).toEqual(['JOIN new 100']);
+    await deregister(service, 'new');
+    expect(await stream.next()).toEqual(['LEAVE new deregistered']);
+  });
+
+  test('gets the idle side only while the other has no instance', async () => {
+    const service = `${protocol}-fallback`;
+    await create(service, ['old', 'new'], 0);
+    const stream = await subscribe({ service });
+    expect(await stream.next()).toEqual({ marked: false, weights: { old: 100 } });
+    await deregister(service, 'old');
+    expect(await stream.next()).toEqual(['LEAVE old deregistered', 'JOIN new 100']);
+    await register(service, 'old');
+    expect(await stream.next()).toEqual(['LEAVE new filtered', 'JOIN old 100']);
+  });
+
+  test('gets the idle side if its filter asks for it', async () => {
+    const service = `${protocol}-filter`;
+    await create(service, ['old', 'new'], 0);
+    const stream = await subscribe({ service, filter: { tags: { version: '8' } } });
+    expect(await stream.next()).toEqual({ marked: false, weights: { new: 100 } });
+    await create(service, ['old2', 'new2']);
+    expect(await stream.next()).toEqual(['JOIN new2 100']);
+  });
+
+  test('gets only the joining instance while the shares stay within the tolerance', async () => {
+    const service = `${protocol}-join`;
+    await create(service, ['new', ...Array.from({ length: 60 }, (_, i) => `old${i}`)], 50);
+    const stream = await subscribe({ service });
+    expect(await stream.next()).toMatchObject({ weights: { new: 65_535, old0: 1_092 } });
+    await register(service, 'old');
+    expect(await stream.next()).toEqual(['JOIN old 1092']);
+    await register(service, 'new2');
+    expect(await stream.next()).toEqual(['CHANGE new 33301', 'JOIN new2 33301']);
+  });
+
+  test('gets positive weights while all registered weights are 0', async () => {
+    const service = `${protocol}-zero`;
+    await register(service, 'a', 0);
+    const stream = await subscribe({ service });
+    expect(await stream.next()).toEqual({ marked: false, weights: { a: 1 } });
+    await register(service, 'b');
+    expect(await stream.next()).toEqual(['CHANGE a 0', 'JOIN b 100']);
+  });
+
+  test('gets weight 0 for a restored instance once half have registered', async () => {
+    const service = `${protocol}-restored`;
+    await split(service, undefined);
+    const { path, data } = instanceNode({ service, id: 'a' });
+    await http.harness.call(Tree.Create, { path, data: Buffer.from(suspectData(data)!) });
+    const stream = await subscribe({ service });
+    expect(await stream.next()).toEqual({ marked: false, weights: { a: 100 } });
+    await register(service, 'b');
+    expect(await stream.next()).toEqual(['CHANGE a 0', 'JOIN b 100']);
+  });
+
+  test.each([
+    [undefined, 0, { old: 100 }],
+    [20, 0, { old: 100 }],
+    [0, undefined, { old: 100, new: 100 }],
+  ])(
+    'that resumes after the split went from %s to %s gets a snapshot',
+    async (from, to, weights) => {
+      const service = `${protocol}-resume-${from}`;
+      await create(service, ['old', 'new'], from);
+      const first = await subscribe({ service });
+      await first.next();
+      await split(service, to);
+      expect(await (await first.resume()).next()).toEqual({ marked: true, weights });
+    },
+  );
+});
+
+describe('Subscribe', () => {
+  test('sends a snapshot when the last positive weight becomes 0', async () => {
+    await register('to-zero', 'a');
+    const stream = await overGrpc({ service: 'to-zero' });
+    await stream.next();
+    await register('to-zero', 'a', 0);
+    expect(await stream.next()).toEqual({ marked: true, weights: { a: 1 } });
+  });
+
+  test('sends settings and bookmarks under a split', async () => {
+    await create('marks', ['old', 'new'], 5);
+    const stream = http.harness.follow(Catalog.Subscribe, { service: 'marks' });
+    onTestFinished(() => stream.cancel());
+    const { settings } = await stream.next(({ kind }) => kind === 'settings');
+    expect(settings!.fields['split.weight']).toBe('5');
+    const { revision } = await register('elsewhere', 'a');
+    await http.harness.advanceUntil(() => stream.received.some((it) => it.bookmark! >= revision));
+  });
+
+  test('sends registered weights and both sides with applies_splits', async () => {
+    await create('own-rule', ['old', 'new'], 0);
+    const stream = await overGrpc({ service: 'own-rule', appliesSplits: true });
+    expect(await stream.next()).toEqual({ marked: false, weights: { old: 100, new: 100 } });
+    await register('own-rule', 'new2', 0);
+    expect(await stream.next()).toEqual(['JOIN new2 0']);
+  });
+});
+
+describe('Instances', () => {
+  async function pagesOf(request: Request): Promise<Record<string, number>> {
+    const instances: Weighted[] = [];
+    let after = '';
+    do {
+      const page = await http.harness.call(Catalog.Instances, { ...request, limit: 1, after });
+      instances.push(...page.instances);
+      after = page.nextAfter;
+    } while (after !== '');
+    return weightsOf(instances);
+  }
+
+  test('computes weights over all pages, and follows changes', async () => {
+    const service = 'paged';
+    await create(service, ['old', 'new']);
+    expect(await pagesOf({ service })).toEqual({ old: 100, new: 100 });
+    await split(service, 20);
+    expect(await pagesOf({ service })).toEqual({ old: 65_535, new: 16_384 });
+    await register(service, 'new2');
+    expect(await pagesOf({ service })).toEqual({ old: 65_535, new: 8_192, new2: 8_192 });
+    await split(service, 0);
+    expect(await pagesOf({ service })).toEqual({ old: 100 });
+    await deregister(service, 'old');
+    expect(await pagesOf({ service })).toEqual({ new: 100, new2: 100 });
+  });
+
+  test('returns the idle side for a filter that asks for it, or with applies_splits', async () => {
+    const service = 'idle';
+    await create(service, ['old', 'new'], 0);
+    expect(await pagesOf({ service, filter: { tags: { version: '8' } } })).toEqual({ new: 100 });
+    expect(await pagesOf({ service, appliesSplits: true })).toEqual({ old: 100, new: 100 });
+  });
+
+  test('returns positive weights if all registered weights are 0', async () => {
+    await register('all-zero', 'a', 0);
+    expect(await pagesOf({ service: 'all-zero' })).toEqual({ a: 1 });
+  });
+});
