@@ -5,11 +5,9 @@
  */
 import { fieldProblem, SPLIT } from '../codec/balancing-fields.js';
 import { hash32 } from '../types/hash.js';
-import type { Instance, InstanceFilter } from '../types/instance.js';
+import type { Instance } from '../types/instance.js';
 import { NO_SETTINGS, type ServiceSettings } from '../types/settings.js';
 import type { Split } from '../types/split.js';
-import { passes } from './filter.js';
-import type { RollSet } from './port.js';
 
 const HASHES = 2 ** 32;
 const ALL = 100;
@@ -45,17 +43,6 @@ export function isInShare({ seed, weight }: Split, key: string): boolean {
 /** Tells a share from all that there were before: a call counts for the one under which it was made. */
 export function stageOf({ seed, weight }: Split): string {
   return `${seed}/${weight}`;
-}
-
-/** Of one user: those of his version. */
-export function calledBy<T extends Member>(
-  instances: readonly T[],
-  split: Split | undefined,
-  key: string,
-): readonly T[] {
-  const sides = split && sidesOf(instances, split, itself);
-  if (sides === undefined) return instances;
-  return isInShare(split!, key) ? sides.new : sides.old;
 }
 
 /**
@@ -115,25 +102,6 @@ export function leftOut(up: Readonly<Record<Side, number>>, { weight }: Split): 
   if (up.old === 0 || up.new === 0) return undefined;
   if (weight === ALL) return 'old';
   return weight / ALL >= up.new / (up.old + up.new) ? undefined : 'new';
-}
-
-const made = new WeakMap<readonly Instance[], readonly Instance[]>();
-
-/** A service as `weighted`. Without a filter it is made once for all who ask until something changes. */
-export function calledOf(
-  { instances, settings }: Pick<RollSet, 'instances' | 'settings'>,
-  filter: InstanceFilter | undefined,
-): readonly Instance[] {
-  if (filter !== undefined)
-    return weighted(
-      instances.filter((instance) => passes(instance, filter)),
-      splitOf(settings),
-    );
-  const known = made.get(instances);
-  if (known !== undefined) return known;
-  const called = weighted(instances, splitOf(settings));
-  made.set(instances, called);
-  return called;
 }
 
 interface Sides<T> {
