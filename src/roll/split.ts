@@ -75,33 +75,10 @@ export function weighted<T extends Member>(
   });
 }
 
-/** For callers that heed no weights: without the new version until its share is as large as its part of the instances. */
-export function unweighted<T extends Member>(
-  instances: readonly T[],
-  split: Split | undefined,
-): readonly T[] {
-  const out = split && leftOut(countUp(instances, split), split);
-  return out === undefined ? instances : instances.filter((each) => sideOf(each, split!) !== out);
-}
-
 export type Side = 'old' | 'new';
 
 export function sideOf(instance: Pick<Instance, 'tags'>, split: Split): Side {
   return isOfNew(instance, split) ? 'new' : 'old';
-}
-
-/** Of each version. */
-export function countUp(instances: Iterable<Member>, split: Split): Record<Side, number> {
-  const up = { old: 0, new: 0 };
-  for (const each of instances) if (isUp(each)) up[sideOf(each, split)]++;
-  return up;
-}
-
-/** The version that `unweighted` leaves out, when so many of each are UP; undefined: neither. */
-export function leftOut(up: Readonly<Record<Side, number>>, { weight }: Split): Side | undefined {
-  if (up.old === 0 || up.new === 0) return undefined;
-  if (weight === ALL) return 'old';
-  return weight / ALL >= up.new / (up.old + up.new) ? undefined : 'new';
 }
 
 interface Sides<T> {
