@@ -1,0 +1,256 @@
+/**
+ * The conformance matrix: in every situation, every protocol sends traffic to the same instances in
+ * the same shares. Each situation is a service of its own. CONTRIBUTING.md says how to add a column.
+ */
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { toFile } from '../../../src/backup/read.js';
+import { createProgram } from '../../../src/cli/program.js';
+import { SUSPECT_TIMEOUT } from '../../../src/codec/balancing-fields.js';
+import { openConsulDoor } from '../../../src/doors/consul/server.js';
+import { openDnsDoor } from '../../../src/doors/dns/server.js';
+import { openEurekaDoor } from '../../../src/doors/eureka/server.js';
+import { openGrpcDoor } from '../../../src/doors/grpc/server.js';
+import { openHttpDoor } from '../../../src/doors/http/server.js';
+import { openZooKeeperDoor } from '../../../src/doors/zookeeper/server.js';
+import { fieldsOf } from '../../../src/roll/split.js';
+import { startMember } from '../../../src/server/main.js';
+import { restoreBackup } from '../../../src/server/recover/restore.js';
+import { connect } from '../../support/client.js';
+import {
+  type Endpoint,
+  type Listeners,
+  READERS,
+  type Reader,
+  type View,
+} from '../../support/conformance/readers.js';
+import { SITUATIONS, type Situation } from '../../support/conformance/situations.js';
+import { SILENT } from '../../support/doors/grpc/harness.js';
+import { FastForwardClock } from '../../support/fast-forward-clock.js';
+import { PATIENCE_MS } from '../../support/patience.js';
+import { freePorts } from '../../support/ports.js';
+
+const ADAPTERS = {
+  grpc: openGrpcDoor,
+  http: openHttpDoor,
+  consul: openConsulDoor,
+  eureka: openEurekaDoor,
+  dns: openDnsDoor,
+  zookeeper: openZooKeeperDoor,
+};
+const SILENT_TTL_MS = 4_000;
+const SAMPLES = 50;
+/** In percentage points: some protocols round weights to 256 steps. */
+const ROUNDING = 0.5;
+const POLL = { interval: 5, timeout: PATIENCE_MS };
+
+const serviceOf = (situation: Situation): string => `s${SITUATIONS.indexOf(situation)}`;
+/** Every instance has an address of its own, which identifies it in every protocol. */
+const addressOf = (situation: Situation, id: string): string =>
+  `10.0.${SITUATIONS.indexOf(situation)}.${id.charCodeAt(0)}`;
+const idAt = (address: string): string => String.fromCharCode(Number(address.split('.')[3]));
+
+const cleanups: (() => unknown)[] = [];
+let directory: string;
+
+beforeAll(async () => {
+  directory = await mkdtemp(join(tmpdir(), 'rollcall-test-'));
+});
+afterAll(() => rm(directory, { recursive: true }));
+
+async function cleanUp(): Promise<void> {
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+  earlyViews.clear();
+}
+
+/** Starts members on one clock. `at` has the listeners of the first. */
+async function startCluster(name: string, size = 1) {
+  const time = new FastForwardClock();
+  const initialMembers = (await freePorts(size)).map((port, i) => ({
+    name: `${name}${i}`,
+    peerAddress: `127.0.0.1:${port}`,
+  }));
+  const members = await Promise.all(
+    initialMembers.map(({ name, peerAddress }) =>
+      startMember({
+        name,
+        dataDir: join(directory, name),
+        initialMembers,
+        peerListen: peerAddress,
+        clientAddress: '127.0.0.1:2',
+        httpAddress: '127.0.0.1:3',
+        logger: SILENT,
+        time,
+        doors: Object.values(ADAPTERS).map((open) => ({ listen: '127.0.0.1:0', open })),
+      }),
+    ),
+  );
+  cleanups.push(() => time.advanceUntil(Promise.all(members.map((member) => member.close()))));
+  const { service, doors } = members[0]!;
+  while (!service.status().hasQuorum) await time.advance(20);
+  const addresses = Object.keys(ADAPTERS).map((protocol, i) => [protocol, doors[i]!.address]);
+  return { time, members, service, at: Object.fromEntries(addresses) as Listeners };
+}
+
+async function register(at: Listeners, situation: Situation, id: string, fields = {}) {
+  const tags = { version: id >= 'x' ? 'new' : 'old' };
+  const instance = { address: addressOf(situation, id), port: 80, tags, ttlMs: 600_000, ...fields };
+  const url = `http://${at.http}/api/v1/services/${serviceOf(situation)}/instances/${id}`;
+  const response = await fetch(url, { method: 'PUT', body: JSON.stringify(instance) });
+  expect(response.status, await response.text()).toBe(200);
+}
+
+async function registerAll(at: Listeners, situations: readonly Situation[]): Promise<void> {
+  await Promise.all(situations.flatMap((row) => row.instances.map((id) => register(at, row, id))));
+}
+
+/** Makes the changes that lead from healthy instances to the situations. */
+async function applyAll(at: Listeners, situations: readonly Situation[]): Promise<void> {
+  await using client = connect(at.grpc);
+  const apply = async (situation: Situation): Promise<void> => {
+    const { split, minimumHealthy = 0, suspectTimeoutMs, updates = {} } = situation;
+    const service = serviceOf(situation);
+    const fields =
+      split === undefined
+        ? {}
+        : fieldsOf({ tag: 'version', value: 'new', weight: split, seed: 's' });
+    if (suspectTimeoutMs !== undefined) fields[SUSPECT_TIMEOUT] = String(suspectTimeoutMs);
+    await client.admin.setService(service, { minimumHealthy, fields });
+    for (const [id, update] of Object.entries(updates)) await register(at, situation, id, update);
+    for (const id of situation.drained ?? []) await client.admin.drain(service, id);
+    for (const id of situation.deregistered ?? []) await client.deregister(service, id);
+    for (const id of situation.silent ?? [])
+      await register(at, situation, id, { ...updates[id], ttlMs: SILENT_TTL_MS });
+  };
+  await Promise.all(situations.map(apply));
+}
+
+/** The views that were opened before their situation arose. */
+const earlyViews = new Map<string, View>();
+
+async function openStreams(at: Listeners, situations: readonly Situation[]): Promise<void> {
+  const open = async (reader: Reader, situation: Situation): Promise<void> => {
+    const view = await reader.open(at, serviceOf(situation));
+    cleanups.push(() => view.close?.());
+    earlyViews.set(`${reader.name} ${situation.name}`, view);
+    await vi.waitFor(async () => expect(await view.read(1)).not.toEqual([]), POLL);
+  };
+  for (const reader of READERS.filter(({ isStream }) => isStream))
+    await Promise.all(situations.map((situation) => open(reader, situation)));
+}
+
+type Arrange = (situations: readonly Situation[]) => Promise<Listeners>;
+
+const CLUSTERS: Readonly<Record<NonNullable<Situation['cluster']> | 'normal', Arrange>> = {
+  async normal(situations) {
+    const { at, time } = await startCluster('normal');
+    await registerAll(at, situations);
+    await openStreams(at, situations);
+    await applyAll(at, situations);
+    // A suspect may stay listed for a second timeout.
+    await time.advance(2 * SILENT_TTL_MS + 1_000);
+    return at;
+  },
+  async leaderless(situations) {
+    const { at, time, members, service } = await startCluster('leaderless', 2);
+    await registerAll(at, situations);
+    await openStreams(at, situations);
+    await applyAll(at, situations);
+    await time.advance(1_000);
+    for (const view of earlyViews.values()) await view.read(1);
+    await time.advanceUntil(members[1]!.close());
+    while (service.status().hasQuorum) await time.advance(100);
+    await time.advance(5_000);
+    return at;
+  },
+  async restored(situations) {
+    const original = await startCluster('original');
+    await registerAll(original.at, situations);
+    const file = join(directory, 'backup');
+    await original.time.advanceUntil(writeFile(file, toFile(original.service.backup())));
+    const [name, clock] = ['restored0', original.time];
+    await restoreBackup({ file, out: join(directory, name), name, who: 'test', clock });
+    const { at, time } = await startCluster('restored');
+    await openStreams(at, situations);
+    await applyAll(at, situations);
+    await time.advance(1_000);
+    return at;
+  },
+};
+
+/** The row of the table, reduced to what the protocol can express. */
+function expectedOf(situation: Situation, reader: Pick<Reader, 'weights' | 'suspects'>) {
+  const { shares, suspects = [], unweighted = Object.keys(shares) } = situation;
+  const ids = reader.weights === 'none' ? unweighted : Object.keys(shares);
+  const { withoutSuspects = ids.filter((id) => !suspects.includes(id)) } = situation;
+  const served = reader.suspects === 'hidden' ? withoutSuspects : ids;
+  const shareOf = (id: string) => (reader.weights === 'none' ? 100 / served.length : shares[id]!);
+  return {
+    shares: Object.fromEntries(served.map((id) => [id, shareOf(id)])),
+    suspects: reader.suspects === 'marked' ? suspects : [],
+  };
+}
+
+async function expectCell(view: View, situation: Situation, reader: Reader): Promise<void> {
+  const expected = expectedOf(situation, reader);
+  const summarize = (endpoints: readonly Endpoint[]) => {
+    const total = endpoints.reduce((sum, { weight = 1 }) => sum + weight, 0);
+    // For picks, two standard deviations. A sample that misses is drawn again.
+    const tolerance = reader.weights === 'sampled' ? 100 / Math.sqrt(total) : ROUNDING;
+    const shares: Record<string, number> = {};
+    for (const { address, weight = 1 } of endpoints)
+      shares[idAt(address)] = (shares[idAt(address)] ?? 0) + (100 * weight) / total;
+    for (const [id, share] of Object.entries(expected.shares))
+      if (Math.abs(shares[id]! - share) <= tolerance) shares[id] = share;
+    const suspects = endpoints.filter(({ suspect }) => suspect).map(({ address }) => idAt(address));
+    return { shares, suspects: [...new Set(suspects)].sort() };
+  };
+  await vi.waitFor(async () => expect(summarize(await view.read(SAMPLES))).toEqual(expected), POLL);
+}
+
+/** Runs `rollcall url` in this process. Returns the id of the instance that it prints, if any. */
+async function runUrl(at: Listeners, service: string): Promise<string | undefined> {
+  const args = ['--endpoints', at.grpc, 'url', service];
+  using stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  try {
+    await (await createProgram(args)).parseAsync(args, { from: 'user' });
+  } catch (error) {
+    expect(error).toMatchObject({ code: 'NO_INSTANCE' });
+    return undefined;
+  }
+  return idAt(new URL(String(stdout.mock.lastCall![0])).hostname);
+}
+
+describe.each(Object.entries(CLUSTERS))('%s cluster', (kind, arrange) => {
+  const situations = SITUATIONS.filter(({ cluster = 'normal' }) => cluster === kind);
+  let at: Listeners;
+  beforeAll(async () => {
+    at = await arrange(situations);
+  });
+  afterAll(cleanUp);
+
+  describe.each(situations.map((row) => [row.name, row] as const))('%s', (_, situation) => {
+    for (const reader of READERS) {
+      test(reader.name, async ({ onTestFinished }) => {
+        const opening = reader.open(at, serviceOf(situation));
+        if (reader.needsLeader && kind === 'leaderless') return expect(opening).rejects.toThrow();
+        const view = await opening;
+        onTestFinished(async () => void (await view.close?.()));
+        await expectCell(view, situation, reader);
+      });
+      if (reader.isStream)
+        test(`${reader.name}, opened before`, () =>
+          expectCell(earlyViews.get(`${reader.name} ${situation.name}`)!, situation, reader));
+    }
+
+    // One pick for each run shows no shares, only whether the instance may receive traffic.
+    test('rollcall url', async () => {
+      const { shares, suspects = [] } = situation;
+      const healthy = Object.keys(shares).filter((id) => !suspects.includes(id));
+      const allowed = healthy.length === 0 ? [undefined] : healthy;
+      expect(allowed).toContain(await runUrl(at, serviceOf(situation)));
+    });
+  });
+});

@@ -1,0 +1,378 @@
+/**
+ * One reader for each protocol. A reader turns what the protocol says about a service into the
+ * endpoints that an ordinary client of it would call. It applies no routing rule of its own.
+ */
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { get } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { Client, credentials } from '@grpc/grpc-js';
+import type { SrvAnswer, StringAnswer } from 'dns-packet';
+import { keepRendered } from '../../../src/cli/render/follow.js';
+import { readTemplate } from '../../../src/cli/render/template.js';
+import { ChangeType, Consistency, type Instance, InstanceState } from '../../../src/gen/index.js';
+import { services } from '../../../src/rpc/definitions.js';
+import { isRollcallError } from '../../../src/types/errors.js';
+import { connect } from '../client.js';
+import { askAt } from '../doors/dns/ask.js';
+import { callOn } from '../doors/grpc/harness.js';
+import { Events } from '../doors/http/asking.js';
+import { PATIENCE_MS } from '../patience.js';
+import { ServiceCache } from './service-cache.js';
+
+/** HOST:PORT of each listener of one member. */
+export type Listeners = Readonly<
+  Record<'grpc' | 'http' | 'consul' | 'eureka' | 'dns' | 'zookeeper', string>
+>;
+
+/** Entries with the same address and port add their weights. */
+export interface Endpoint {
+  readonly address: string;
+  readonly port?: number;
+  /** Default 1. */
+  readonly weight?: number;
+  readonly suspect?: boolean;
+}
+
+export interface View {
+  /** `samples`: how many picks to make, if the protocol returns one endpoint at a time. */
+  read(samples: number): Promise<readonly Endpoint[]>;
+  close?(): unknown;
+}
+
+export interface Reader {
+  readonly name: string;
+  /** `listed`: in the response. `sampled`: in how often each endpoint is picked. */
+  readonly weights: 'listed' | 'sampled' | 'none';
+  /** `marked`: it serves suspects and says so. `hidden`: its clients do not see them. */
+  readonly suspects: 'marked' | 'unmarked' | 'hidden';
+  /** The view is kept up to date by notifications, so it matters when it was opened. */
+  readonly isStream?: true;
+  /** A member without a leader refuses new clients. Existing ones keep their lists. */
+  readonly needsLeader?: true;
+  open(at: Listeners, service: string): View | Promise<View>;
+}
+
+/** Returns undefined for status 404, and for a service without an instance to pick. */
+async function getJson<Body>(address: string, path: string): Promise<Body | undefined> {
+  const [status, body] = await new Promise<[number, Promise<string>]>((resolve, reject) => {
+    get(`http://${address}${path}`, { headers: { accept: 'application/json' } }, (response) =>
+      resolve([response.statusCode!, text(response)]),
+    ).on('error', reject);
+  });
+  if (status === 200) return JSON.parse(await body);
+  if ((await body).includes('NO_INSTANCE') || status === 404) return undefined;
+  throw new Error(`GET ${path} failed with status ${status}: ${await body}`);
+}
+
+type Listed = Required<Endpoint> & { readonly id: string; readonly state: string | number };
+
+function callable(instances: Iterable<Listed>): Endpoint[] {
+  const isUp = ({ state }: Listed) => state === 'UP' || state === InstanceState.UP;
+  return [...instances].filter((instance) => isUp(instance) && instance.weight > 0);
+}
+
+interface Update {
+  readonly instances?: readonly Listed[];
+  readonly changes?: readonly { type: string | number; instance?: Listed | undefined }[];
+}
+
+/** The list that a client builds from the snapshots and changes of a stream. */
+class StreamedList {
+  readonly #instances = new Map<string, Listed>();
+  #failure: unknown = new Error('the stream has sent no snapshot yet');
+
+  apply({ instances, changes = [] }: Update): void {
+    if (instances !== undefined) {
+      this.#failure = undefined;
+      this.#instances.clear();
+      for (const instance of instances) this.#instances.set(instance.id, instance);
+    }
+    for (const { type, instance } of changes) {
+      if (type === 'LEAVE' || type === ChangeType.LEAVE) this.#instances.delete(instance!.id);
+      else this.#instances.set(instance!.id, instance!);
+    }
+  }
+
+  readonly fail = (error: unknown): void => {
+    this.#failure = error;
+  };
+
+  readonly read = async (): Promise<Endpoint[]> => {
+    if (this.#failure !== undefined) throw this.#failure;
+    return callable(this.#instances.values());
+  };
+}
+
+const grpcSubscribe: Reader = {
+  name: 'gRPC Subscribe',
+  weights: 'listed',
+  suspects: 'marked',
+  isStream: true,
+  open({ grpc }, service) {
+    const client = new Client(grpc, credentials.createInsecure());
+    const { path, requestSerialize, responseDeserialize } = services.Catalog.Subscribe;
+    const list = new StreamedList();
+    const call = client
+      .makeServerStreamRequest(path, requestSerialize, responseDeserialize, { service })
+      .on('data', ({ snapshot, changes }) => list.apply(snapshot ?? changes ?? {}))
+      .on('error', list.fail);
+    const close = () => {
+      call.cancel();
+      client.close();
+    };
+    return { read: list.read, close };
+  },
+};
+
+const grpcInstances: Reader = {
+  name: 'gRPC Instances',
+  weights: 'listed',
+  suspects: 'marked',
+  open({ grpc }, service) {
+    const client = new Client(grpc, credentials.createInsecure());
+    const request = { service, consistency: Consistency.CONSISTENCY_SESSION };
+    const list = async (): Promise<readonly Instance[]> =>
+      (await callOn(client, services.Catalog.Instances, request)).instances;
+    return { read: async () => callable(await list()), close: () => client.close() };
+  },
+};
+
+const restList: Reader = {
+  name: 'REST list',
+  weights: 'listed',
+  suspects: 'marked',
+  open: ({ http }, service) => ({
+    async read() {
+      const body = await getJson<{ instances: Listed[] }>(http, `/api/v1/services/${service}`);
+      return callable(body!.instances);
+    },
+  }),
+};
+
+const restPick: Reader = {
+  name: 'REST pick',
+  weights: 'sampled',
+  suspects: 'marked',
+  open: ({ http }, service) => ({
+    async read(samples) {
+      const picks: Endpoint[] = [];
+      while (picks.length < samples) {
+        const picked = await getJson<Listed>(http, `/api/v1/services/${service}/pick`);
+        if (picked === undefined) break;
+        picks.push({ ...picked, weight: 1 });
+      }
+      return picks;
+    },
+  }),
+};
+
+const serverSentEvents: Reader = {
+  name: 'SSE',
+  weights: 'listed',
+  suspects: 'marked',
+  isStream: true,
+  async open({ http }, service) {
+    const abort = new AbortController();
+    const url = `http://${http}/api/v1/services/${service}?watch=true`;
+    const events = new Events(await fetch(url, { signal: abort.signal }), abort);
+    const list = new StreamedList();
+    const follow = async (): Promise<never> => {
+      for (let event = await events.next(); event; event = await events.next())
+        list.apply(event.data);
+      throw new Error('the event stream has ended');
+    };
+    follow().catch(list.fail);
+    return { read: list.read, close: () => events.close() };
+  },
+};
+
+async function resolve<Answer>(dns: string, name: string, type: 'A' | 'SRV'): Promise<Answer[]> {
+  const { rcode, answers, flag_tc } = (await askAt(dns)(`${name}.rollcall.internal`, type)) as {
+    rcode: string;
+    answers?: unknown;
+    flag_tc?: boolean;
+  };
+  if (flag_tc) throw new Error(`the ${type} response for ${name} is truncated`);
+  if (rcode === 'NOERROR' || rcode === 'NXDOMAIN') return answers as Answer[];
+  throw new Error(`the ${type} query for ${name} failed with ${rcode}`);
+}
+
+const dnsA: Reader = {
+  name: 'DNS A',
+  weights: 'none',
+  suspects: 'unmarked',
+  open: ({ dns }, service) => ({
+    read: async () =>
+      (await resolve<StringAnswer>(dns, service, 'A')).map(({ data }) => ({ address: data })),
+  }),
+};
+
+const dnsSrv: Reader = {
+  name: 'DNS SRV',
+  weights: 'listed',
+  suspects: 'unmarked',
+  open: ({ dns }, service) => ({
+    read: async () =>
+      (await resolve<SrvAnswer>(dns, `_${service}._tcp`, 'SRV')).map(({ data }) => ({
+        address: Buffer.from(data.target.split('.')[0]!, 'hex').join('.'),
+        port: data.port,
+        weight: data.weight!,
+      })),
+  }),
+};
+
+interface ConsulEntry {
+  readonly Service: { Address: string; Port: number; Weights: { Passing: number } };
+  readonly Checks: readonly { Output: string }[];
+}
+
+const consulPassing: Reader = {
+  name: 'Consul ?passing',
+  weights: 'listed',
+  suspects: 'marked',
+  open: ({ consul }, service) => ({
+    async read() {
+      const entries = await getJson<ConsulEntry[]>(consul, `/v1/health/service/${service}?passing`);
+      return entries!.map(({ Service, Checks }) => ({
+        address: Service.Address,
+        port: Service.Port,
+        weight: Service.Weights.Passing,
+        suspect: Checks.some(({ Output }) => /suspect/i.test(Output)),
+      }));
+    },
+  }),
+};
+
+interface EurekaApplication {
+  readonly instance: readonly {
+    ipAddr: string;
+    port: { $: number };
+    status: string;
+    metadata: Record<string, string>;
+  }[];
+}
+
+const eureka: Reader = {
+  name: 'Eureka',
+  weights: 'none',
+  suspects: 'marked',
+  open: ({ eureka }, service) => ({
+    async read() {
+      const path = `/eureka/apps/${service.toUpperCase()}`;
+      const body = await getJson<{ application: EurekaApplication }>(eureka, path);
+      return (body?.application.instance ?? [])
+        .filter(({ status }) => status === 'UP')
+        .map(({ ipAddr, port, metadata }) => ({
+          address: ipAddr,
+          port: port.$,
+          suspect: metadata['rollcall.suspect'] === 'true',
+        }));
+    },
+  }),
+};
+
+/** Prometheus scrapes every instance. Its labels say which of them receive traffic. */
+const prometheus: Reader = {
+  name: 'Prometheus',
+  weights: 'listed',
+  suspects: 'marked',
+  open: ({ http }, service) => ({
+    async read() {
+      const path = `/api/v1/prometheus?service=${service}`;
+      const groups = await getJson<{ labels: Record<string, string> }[]>(http, path);
+      const targets = groups!.map(({ labels }) => {
+        const label = (name: string) => labels[`__meta_rollcall_${name}`]!;
+        return {
+          address: label('address'),
+          port: Number(label('port')),
+          weight: Number(label('effective_weight')),
+          suspect: label('suspect') === 'true',
+        };
+      });
+      return targets.filter(({ weight }) => weight > 0);
+    },
+  }),
+};
+
+const zookeeper: Reader = {
+  name: 'ZooKeeper',
+  weights: 'none',
+  suspects: 'hidden',
+  isStream: true,
+  needsLeader: true,
+  open: ({ zookeeper }, service) => ServiceCache.open(zookeeper, `/services/${service}`),
+};
+
+const template: Reader = {
+  name: 'template',
+  weights: 'listed',
+  suspects: 'marked',
+  isStream: true,
+  open({ grpc }, service) {
+    const server =
+      '{"address":"{{address}}","port":{{port}},"weight":{{weight}},"suspect":{{suspect}} },';
+    const source = `[{{#service ${service}}}${server}{{/service ${service}}}null]`;
+    const parsed = readTemplate(source);
+    const directory = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
+    const out = join(directory, 'servers');
+    const renderings = [{ template: parsed, path: 'template', out }];
+    const plan = { renderings, debounceMs: 0, timeoutMs: PATIENCE_MS, isOnce: false };
+    const [client, abort] = [connect(grpc), new AbortController()];
+    const rendering = keepRendered(client, plan, abort.signal);
+    return {
+      read: async () => JSON.parse(readFileSync(out, 'utf8')).slice(0, -1),
+      async close() {
+        abort.abort();
+        await rendering;
+        await client.close();
+        rmSync(directory, { recursive: true });
+      },
+    };
+  },
+};
+
+/** Its picks are local, so it can afford more of them. */
+const SDK_SAMPLE_FACTOR = 20;
+
+const sdk: Reader = {
+  name: 'SDK pick',
+  weights: 'sampled',
+  suspects: 'marked',
+  isStream: true,
+  async open({ grpc }, service) {
+    const client = connect(grpc);
+    const discovery = await client.discover(service).ready({ min: 0 });
+    return {
+      async read(samples) {
+        try {
+          return Array.from({ length: SDK_SAMPLE_FACTOR * samples }, () => {
+            const { address, port, suspect = false } = discovery.pick();
+            return { address, port, suspect };
+          });
+        } catch (error) {
+          if (isRollcallError(error) && error.code === 'NO_INSTANCE') return [];
+          throw error;
+        }
+      },
+      close: () => client.close(),
+    };
+  },
+};
+
+export const READERS: readonly Reader[] = [
+  grpcSubscribe,
+  grpcInstances,
+  restList,
+  restPick,
+  serverSentEvents,
+  dnsA,
+  dnsSrv,
+  consulPassing,
+  eureka,
+  prometheus,
+  zookeeper,
+  template,
+  sdk,
+];

@@ -1,0 +1,91 @@
+/**
+ * Reads a service over ZooKeeper's protocol as Curator's ServiceCache does: it reads the children
+ * and each child once, and again only after a watch has fired.
+ */
+import { NO_NODE, OK } from '../../../src/doors/zookeeper/jute/codes.js';
+import { children, exists, get, type Heard, Talk } from '../doors/zookeeper/talk.js';
+
+const NOTIFICATION_XID = -1;
+const SESSION_TIMEOUT_MS = 40_000;
+const PING_EVERY_MS = 2_000;
+
+interface ServiceInstance {
+  readonly address: string;
+  readonly port: number;
+  readonly enabled?: boolean;
+}
+
+export class ServiceCache {
+  readonly #talk: Talk;
+  readonly #path: string;
+  /** Paths that have no watch, and must be read. */
+  readonly #stale: Set<string>;
+  readonly #instances = new Map<string, ServiceInstance>();
+  readonly #pings = setInterval(() => this.read().catch(() => {}), PING_EVERY_MS);
+  #reading: Promise<unknown> = Promise.resolve();
+
+  private constructor(talk: Talk, path: string) {
+    this.#talk = talk;
+    this.#path = path;
+    this.#stale = new Set([path]);
+  }
+
+  static async open(address: string, path: string): Promise<ServiceCache> {
+    return new ServiceCache(await Talk.begin(address, { timeoutMs: SESSION_TIMEOUT_MS }), path);
+  }
+
+  /** The enabled instances, after all notifications so far have been applied. */
+  async read(): Promise<{ address: string; port: number }[]> {
+    this.#reading = this.#reading.then(() =>
+      this.#refresh().catch((error) => {
+        // Curator keeps its list while it is disconnected.
+        if (!this.#talk.isOver) throw error;
+      }),
+    );
+    await this.#reading;
+    return [...this.#instances.values()]
+      .filter(({ enabled }) => enabled !== false)
+      .map(({ address, port }) => ({ address, port }));
+  }
+
+  close(): void {
+    clearInterval(this.#pings);
+    this.#talk.close();
+  }
+
+  async #refresh(): Promise<void> {
+    await this.#request(exists('/'));
+    for (const path of this.#stale) {
+      this.#stale.delete(path);
+      await (path === this.#path ? this.#readChildren() : this.#readInstance(path));
+    }
+  }
+
+  async #readChildren(): Promise<void> {
+    const { code, body } = await this.#request(children(this.#path, true));
+    if (code === NO_NODE) await this.#request(exists(this.#path, true));
+    const count = code === OK ? body.int() : 0;
+    const paths = Array.from({ length: count }, () => `${this.#path}/${body.text()}`);
+    for (const path of this.#instances.keys())
+      if (!paths.includes(path)) this.#instances.delete(path);
+    for (const path of paths) if (!this.#instances.has(path)) this.#stale.add(path);
+  }
+
+  async #readInstance(path: string): Promise<void> {
+    const { code, body } = await this.#request(get(path, true));
+    if (code === NO_NODE) this.#instances.delete(path);
+    else this.#instances.set(path, JSON.parse(Buffer.from(body.bytes()).toString()));
+  }
+
+  async #request(request: ReturnType<typeof get>): Promise<Heard> {
+    let frame = await this.#talk.do(...request);
+    for (; frame.xid === NOTIFICATION_XID; frame = await this.#talk.hear()) {
+      // The event type and the session state.
+      frame.body.int();
+      frame.body.int();
+      this.#stale.add(frame.body.text());
+    }
+    if (frame.code === OK || frame.code === NO_NODE) return frame;
+    throw new Error(`a request for ${this.#path} failed with code ${frame.code}`);
+  }
+}

@@ -1,0 +1,94 @@
+/**
+ * The rows of the conformance matrix. The expected results are written by hand from the documented
+ * rule: nothing here may be computed by the code under test.
+ */
+
+type Ids = readonly string[];
+
+/** Instances are named by one letter. x, y and z run the new version; the others run the old. */
+export interface Situation {
+  readonly name: string;
+  /** All start healthy, with weight 100. Then the fields below apply, in their order. */
+  readonly instances: Ids;
+  /** Default: a cluster that has a leader. */
+  readonly cluster?: 'leaderless' | 'restored';
+  /** The percentage for the new version. */
+  readonly split?: number;
+  readonly minimumHealthy?: number;
+  readonly suspectTimeoutMs?: number;
+  /** These register again, with the given fields. */
+  readonly updates?: Readonly<Record<string, { state?: string; weight?: number }>>;
+  /** By an operator. */
+  readonly drained?: Ids;
+  readonly deregistered?: Ids;
+  /** These stop sending heartbeats, and time out. */
+  readonly silent?: Ids;
+
+  /** The percentage of the traffic for each instance that receives some. */
+  readonly shares: Readonly<Record<string, number>>;
+  /** Those of `shares` that are suspects. */
+  readonly suspects?: Ids;
+  /** What a protocol without weights lists. Default: all of `shares`. */
+  readonly unweighted?: Ids;
+  /** What a protocol that hides suspects lists. Default: `unweighted`, less the suspects. */
+  readonly withoutSuspects?: Ids;
+}
+
+const [AB, ABC, ABCD, ABX, XYZ] = [[...'ab'], [...'abc'], [...'abcd'], [...'abx'], [...'xyz']];
+const BOTH_VERSIONS = [...ABC, ...XYZ];
+const THIRDS = { a: 33.3, b: 33.3, c: 33.3 };
+const NEW_THIRDS = { x: 33.3, y: 33.3, z: 33.3 };
+const HALVES = { a: 50, b: 50 };
+const [STARTING, DRAINING, DOWN] = [
+  { state: 'STARTING' },
+  { state: 'DRAINING' },
+  { state: 'DOWN' },
+];
+const ZERO = { weight: 0 };
+
+// biome-ignore format: one row for each situation
+export const SITUATIONS: readonly Situation[] = [
+  { name: 'all healthy', instances: ABC, shares: THIRDS },
+  { name: 'unequal weights', instances: AB, updates: { b: { weight: 25 } }, shares: { a: 80, b: 20 } },
+  { name: 'one starting', instances: ABC, updates: { c: STARTING }, shares: HALVES },
+  { name: 'only starting left', instances: AB, updates: { a: STARTING, b: STARTING }, shares: {} },
+  { name: 'one draining', instances: ABC, updates: { c: DRAINING }, shares: HALVES },
+  { name: 'one drained', instances: ABC, drained: ['c'], shares: HALVES },
+  { name: 'only drained left', instances: AB, drained: AB, shares: {} },
+  { name: 'one down', instances: ABC, updates: { c: DOWN }, shares: HALVES },
+  { name: 'most down', instances: ABC, updates: { b: DOWN, c: DOWN }, shares: { a: 100 } },
+  { name: 'all down', instances: AB, updates: { a: DOWN, b: DOWN }, shares: {} },
+  { name: 'one at weight 0', instances: ABC, updates: { c: ZERO }, shares: HALVES },
+  { name: 'all at weight 0', instances: AB, updates: { a: ZERO, b: ZERO }, shares: HALVES },
+  { name: 'weight 0 beside a drained one', instances: AB, updates: { a: ZERO }, drained: ['b'], shares: { a: 100 } },
+
+  { name: 'split at 0', instances: ABX, split: 0, shares: HALVES },
+  { name: 'split at 5', instances: ABX, split: 5, shares: { a: 47.5, b: 47.5, x: 5 }, unweighted: AB },
+  { name: 'split at 60', instances: ABX, split: 60, shares: { a: 20, b: 20, x: 60 } },
+  { name: 'split at 100', instances: ABX, split: 100, shares: { x: 100 } },
+  { name: 'split at 60, one old instance gone', instances: ABX, split: 60, deregistered: ['b'], shares: { a: 40, x: 60 } },
+  { name: 'split at 100, new side down', instances: ABX, split: 100, updates: { x: DOWN }, shares: HALVES },
+  { name: 'split at 100, new side silent', instances: BOTH_VERSIONS, split: 100, silent: XYZ, shares: THIRDS },
+  { name: 'split at 5, old side silent', instances: BOTH_VERSIONS, split: 5, silent: ABC, shares: NEW_THIRDS },
+  { name: 'split at 0, old side gone', instances: ABX, split: 0, deregistered: AB, shares: { x: 100 } },
+  { name: 'split at 0, old side silent', instances: BOTH_VERSIONS, split: 0, silent: ABC, shares: THIRDS, suspects: ABC, withoutSuspects: XYZ },
+  { name: 'split at 0, all silent', instances: BOTH_VERSIONS, split: 0, silent: BOTH_VERSIONS, shares: THIRDS, suspects: ABC },
+
+  { name: 'one timeout', instances: ABC, silent: ['c'], shares: HALVES },
+  { name: 'two of two silent', instances: AB, silent: AB, shares: {} },
+  { name: 'three of four silent', instances: ABCD, silent: ABC, shares: { d: 100 } },
+  { name: 'all silent', instances: ABC, silent: ABC, shares: THIRDS, suspects: ABC },
+  { name: 'all silent, suspects turned off', instances: ABC, suspectTimeoutMs: 0, silent: ABC, shares: {} },
+  { name: 'all silent, one drained and one at weight 0', instances: ABCD, updates: { c: ZERO }, drained: ['d'], silent: ABCD, shares: HALVES, suspects: AB },
+  { name: 'at the minimum healthy', instances: ABCD, minimumHealthy: 50, silent: ['c', 'd'], shares: HALVES },
+  { name: 'below the minimum healthy', instances: ABC, minimumHealthy: 50, silent: AB, shares: THIRDS, suspects: AB },
+  { name: 'below the minimum healthy by failures and drains', instances: ABC, minimumHealthy: 50, updates: { b: DOWN }, drained: ['c'], shares: { a: 100 } },
+
+  { name: 'no leader', cluster: 'leaderless', instances: ABC, drained: ['c'], shares: HALVES },
+  { name: 'no leader, split at 0', cluster: 'leaderless', instances: ABX, split: 0, shares: HALVES },
+
+  // Instances from a backup are ordinary nodes to ZooKeeper's clients.
+  { name: 'after a restore', cluster: 'restored', instances: ABC, shares: THIRDS, suspects: ABC, withoutSuspects: ABC },
+  { name: 'after a restore, one of three back', cluster: 'restored', instances: ABC, updates: { a: {} }, shares: THIRDS, suspects: ['b', 'c'], withoutSuspects: ABC },
+  { name: 'after a restore, two of three back', cluster: 'restored', instances: ABC, updates: { a: {}, b: {} }, shares: HALVES },
+];
