@@ -1,0 +1,293 @@
+/**
+ * Everyday failures, with real processes. After its grace, or twice its timeout, no protocol serves
+ * a dead instance beside a healthy one, and no SDK call fails. The scenarios share one cluster.
+ * `node test/tools/drill.mjs sdk/dead-instances` prints the measured times.
+ */
+import { spawn } from 'node:child_process';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, beforeAll, type TestContext, test, vi } from 'vitest';
+import type { Client, Discovery, Instance, RunContext } from '../../../src/client/index.js';
+import { fieldsOf } from '../../../src/roll/split.js';
+import { connect } from '../../support/client.js';
+import { TestCluster } from '../../support/cluster.js';
+import {
+  type Endpoint,
+  type Listeners,
+  READERS,
+  type View,
+} from '../../support/conformance/readers.js';
+import { figure, seconds, until } from '../../support/drill.js';
+import { FLEET, type FleetInstance, type FleetPlan, firstLine } from '../../support/fleet.js';
+import { Program } from '../../support/hosts.js';
+
+const GRACE_MS = 1_000;
+const TIMEOUT_MS = 4_000;
+/** The grace plus the time to commit the expiry and notify readers. Less than a timeout. */
+const AFTER_CRASH_MS = GRACE_MS + 1_500;
+const AFTER_SILENCE_MS = 2 * TIMEOUT_MS;
+/** How long a scenario is observed beyond its bound. */
+const OBSERVE_MS = 3_000;
+const READ_EVERY_MS = 250;
+const CALL_EVERY_MS = 100;
+const SAMPLES = 3;
+
+vi.setConfig({ testTimeout: 240_000 });
+
+let members: Listeners[];
+let client: Client;
+let closeCluster: () => Promise<void>;
+let addresses = 0;
+
+beforeAll(async () => {
+  const adapters = { consul: true, eureka: true, dns: true, zookeeper: true };
+  const cluster = await TestCluster.start({
+    ...adapters,
+    onEnd: (close) => (closeCluster = close),
+  });
+  members = cluster.members.map((member) => ({
+    grpc: member.clientAddress,
+    http: member.httpAddress,
+    consul: `127.0.0.1:${member.consulPort}`,
+    eureka: `127.0.0.1:${member.eurekaPort}`,
+    dns: `127.0.0.1:${member.dnsPort}`,
+    zookeeper: `127.0.0.1:${member.zookeeperPort}`,
+  }));
+  client = connect(cluster.endpoints);
+});
+
+afterAll(async () => {
+  await client?.close();
+  await closeCluster();
+});
+
+interface Host {
+  readonly program: Program;
+  readonly instances: readonly Required<FleetInstance>[];
+}
+
+const isAt = (endpoint: Endpoint, { address, port }: FleetInstance): boolean =>
+  endpoint.address === address && (endpoint.port ?? port) === port;
+
+/** One service, its hosts, and a client of every protocol. */
+class Scenario {
+  readonly #context: TestContext;
+  readonly #service: string;
+  readonly #views = new Map<string, View>();
+  readonly #live = new Set<FleetInstance>();
+  readonly #discovery: Discovery;
+  #failedAtMs = 0;
+
+  constructor(context: TestContext, service: string) {
+    this.#context = context;
+    this.#service = service;
+    this.#discovery = client.discover(service);
+  }
+
+  /** Starts one process. By default each instance has a loopback address of its own. */
+  async start(instances: number | readonly Partial<FleetInstance>[]): Promise<Host> {
+    const given = typeof instances === 'number' ? Array(instances).fill({}) : instances;
+    const planned = given.map((fields): FleetInstance => {
+      const address = `127.0.45.${++addresses}`;
+      return { service: this.#service, id: `i${addresses}`, address, ...fields };
+    });
+    const plan: FleetPlan = {
+      members,
+      instances: planned,
+      timeoutMs: TIMEOUT_MS,
+      graceMs: GRACE_MS,
+    };
+    const program = new Program(spawn(process.execPath, [FLEET, JSON.stringify(plan)]));
+    this.#context.onTestFinished(async () => {
+      program.kill('SIGKILL');
+      await program.ended;
+    });
+    const ready = await firstLine(program);
+    const host = { program, instances: ready.instances as Host['instances'] };
+    for (const instance of host.instances)
+      if (instance.service === this.#service) this.#live.add(instance);
+    return host;
+  }
+
+  /** Waits until every protocol serves an instance of the host. */
+  async untilServed({ instances }: Host): Promise<void> {
+    const isOfHost = (endpoint: Endpoint) => instances.some((one) => isAt(endpoint, one));
+    for (const [i, reader] of READERS.entries()) {
+      const view =
+        this.#views.get(reader.name) ??
+        (await reader.open(members[i % members.length]!, this.#service));
+      if (!this.#views.has(reader.name))
+        this.#context.onTestFinished(async () => void (await view.close?.()));
+      this.#views.set(reader.name, view);
+      const isServed = async () => (await view.read(SAMPLES).catch(() => [])).some(isOfHost);
+      await until(isServed, `${reader.name} serves the host`);
+    }
+  }
+
+  async untilSuspects(count: number): Promise<void> {
+    const suspects = () => this.#discovery.instances.filter(({ suspect }) => suspect);
+    await until(() => suspects().length === count, `${count} suspects are served`);
+  }
+
+  fail({ program, instances }: Host, signal: NodeJS.Signals): void {
+    program.kill(signal);
+    for (const instance of instances) this.#live.delete(instance);
+    this.restartClock();
+  }
+
+  restartClock(): void {
+    this.#failedAtMs = performance.now();
+  }
+
+  /** Observes all protocols and the SDK's calls. Times count from the last failure. */
+  async expectRecoveryWithin(boundMs: number): Promise<void> {
+    const { expect, task } = this.#context;
+    const [calls, ...reads] = await Promise.all([
+      this.#call(boundMs),
+      ...[...this.#views].map(([name, view]) => this.#read(name, view, boundMs)),
+    ]);
+    const times = reads.map(({ name, deadMs }) => `${name} ${(deadMs / 1_000).toFixed(1)}`);
+    const worstMs = Math.max(...reads.map(({ deadMs }) => deadMs));
+    figure(task.name, `dead instance served for ${seconds(worstMs)}, bound ${seconds(boundMs)}`);
+    figure('  seconds by protocol', times.join(', '));
+    figure('  failed SDK calls after the bound', `${calls.failures.length} of ${calls.count}`);
+    expect(reads.filter(({ deadMs, emptyMs }) => Math.max(deadMs, emptyMs) > boundMs)).toEqual([]);
+    expect(calls.failures).toEqual([]);
+    expect(calls.count).toBeGreaterThan(0);
+  }
+
+  get #elapsedMs(): number {
+    return performance.now() - this.#failedAtMs;
+  }
+
+  /** Returns the times of the last read with a dead instance, and of the last empty one. */
+  async #read(name: string, view: View, boundMs: number) {
+    const isLive = (endpoint: Endpoint) => [...this.#live].some((one) => isAt(endpoint, one));
+    const last = { name, deadMs: 0, emptyMs: 0 };
+    for (let atMs = 0; atMs < boundMs + OBSERVE_MS; await sleep(READ_EVERY_MS)) {
+      atMs = this.#elapsedMs;
+      const endpoints = await view.read(SAMPLES);
+      if (!endpoints.every(isLive)) last.deadMs = atMs;
+      if (endpoints.length === 0 && this.#live.size > 0) last.emptyMs = atMs;
+    }
+    return last;
+  }
+
+  /** Calls from the failure on, so that ejection and panic mode come into play. */
+  async #call(boundMs: number) {
+    const post = async ({ url }: Instance, { signal }: RunContext) =>
+      (await fetch(url, { method: 'POST', signal })).text();
+    const failures: string[] = [];
+    const counted: Promise<unknown>[] = [];
+    for (let atMs = 0; atMs < boundMs + OBSERVE_MS; await sleep(CALL_EVERY_MS)) {
+      atMs = this.#elapsedMs;
+      const outcome = this.#discovery.run(post, { timeoutMs: OBSERVE_MS }).then(
+        (body) => (body.startsWith(`${this.#service}/`) ? undefined : `reached ${body}`),
+        (error) => (error.code === 'NO_INSTANCE' && this.#live.size === 0 ? undefined : `${error}`),
+      );
+      if (atMs > boundMs)
+        counted.push(outcome.then((failure) => failure && failures.push(failure)));
+    }
+    await Promise.all(counted);
+    return { count: counted.length, failures };
+  }
+}
+
+test.concurrent.for([
+  ['one of three hosts stops responding', 3, 1],
+  ['three of four hosts stop responding', 4, 3],
+] as const)('%s', async ([, count, silent], context) => {
+  const scenario = new Scenario(context, `hosts${count}`);
+  const hosts = await Promise.all(Array.from({ length: count }, () => scenario.start(3)));
+  await scenario.untilServed(hosts[0]!);
+  for (const host of hosts.slice(0, silent)) scenario.fail(host, 'SIGSTOP');
+  await scenario.expectRecoveryWithin(AFTER_SILENCE_MS);
+});
+
+test.concurrent.for([
+  ['stops responding', 'SIGSTOP', AFTER_SILENCE_MS],
+  ['crashes', 'SIGKILL', AFTER_CRASH_MS],
+] as const)('blue-green: the new version %s', async ([, signal, boundMs], context) => {
+  const service = `bluegreen${signal.toLowerCase()}`;
+  const scenario = new Scenario(context, service);
+  const version = (version: string) => scenario.start(Array(3).fill({ tags: { version } }));
+  const [, green] = await Promise.all([version('blue'), version('green')]);
+  const fields = fieldsOf({ tag: 'version', value: 'green', weight: 100, seed: 's' });
+  await client.admin.setService(service, { fields });
+  await scenario.untilServed(green);
+  scenario.fail(green, signal);
+  await scenario.expectRecoveryWithin(boundMs);
+});
+
+test.concurrent('six TTL registrations expire in another namespace', async (context) => {
+  await client.admin.createNamespace('other');
+  const scenario = new Scenario(context, 'namespaces');
+  const [, doomed] = await Promise.all([scenario.start(2), scenario.start(1)]);
+  await scenario.untilServed(doomed);
+  scenario.fail(doomed, 'SIGSTOP');
+  // They expire a second after the instance of this namespace.
+  const ttlMs = TIMEOUT_MS + 1_000;
+  for (let port = 1; port <= 6; port++) {
+    const url = `http://${members[0]!.http}/api/v1/services/namespaces/instances/${port}`;
+    const [headers, body] = [{ 'rollcall-namespace': 'other' }, JSON.stringify({ port, ttlMs })];
+    context.expect((await fetch(url, { method: 'PUT', headers, body })).status).toBe(200);
+  }
+  await scenario.expectRecoveryWithin(AFTER_SILENCE_MS);
+});
+
+const billingAt = ({ instances }: Host) =>
+  instances.map(({ address, port }) => ({ service: 'billing', address, port }));
+
+test.concurrent('another service starts at the addresses of served suspects', async (context) => {
+  const scenario = new Scenario(context, 'leases');
+  const orders = await scenario.start(Array(3).fill({ via: 'consul-ttl' }));
+  await scenario.untilServed(orders);
+  scenario.fail(orders, 'SIGKILL');
+  await scenario.untilSuspects(3);
+  await scenario.start(billingAt(orders));
+  scenario.restartClock();
+  await scenario.expectRecoveryWithin(AFTER_CRASH_MS);
+});
+
+test.concurrent('another service starts at the addresses of crashed instances', async (context) => {
+  const scenario = new Scenario(context, 'orders');
+  const [, doomed] = await Promise.all([scenario.start(1), scenario.start(3)]);
+  await scenario.untilServed(doomed);
+  scenario.fail(doomed, 'SIGKILL');
+  await doomed.program.ended;
+  await Promise.all([
+    scenario.start(billingAt(doomed)),
+    scenario.expectRecoveryWithin(AFTER_CRASH_MS),
+  ]);
+});
+
+test.concurrent.for([
+  ['kill -9', 'SIGKILL'],
+  ['a SIGTERM handler that calls process.exit', 'SIGTERM'],
+] as const)('scaling from 6 to 3 by %s', async ([, signal], context) => {
+  const scenario = new Scenario(context, signal.toLowerCase());
+  const [, doomed] = await Promise.all([scenario.start(3), scenario.start(3)]);
+  await scenario.untilServed(doomed);
+  scenario.fail(doomed, signal);
+  await scenario.expectRecoveryWithin(AFTER_CRASH_MS);
+});
+
+test.concurrent('a deploy starts new ids and then kills the old ones', async (context) => {
+  const scenario = new Scenario(context, 'deploy');
+  const old = await scenario.start(3);
+  await scenario.untilServed(old);
+  await scenario.untilServed(await scenario.start(3));
+  scenario.fail(old, 'SIGKILL');
+  await scenario.expectRecoveryWithin(AFTER_CRASH_MS);
+});
+
+test.concurrent('a server on listen(0) crashes three times', async (context) => {
+  const scenario = new Scenario(context, 'crashloop');
+  const start = () => scenario.start([{ address: '127.0.45.255' }]);
+  for (let crashes = 1; crashes <= 3; crashes++) {
+    const server = await start();
+    await scenario.untilServed(server);
+    scenario.fail(server, 'SIGKILL');
+  }
+  await scenario.untilServed(await start());
+  await scenario.expectRecoveryWithin(AFTER_CRASH_MS);
+});
