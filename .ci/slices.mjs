@@ -64,7 +64,7 @@ export const SLICES = {
   'robustness/fuzz': {},
   'robustness/load': {},
   'robustness/model-check': {},
-  'robustness/network': {},
+  'robustness/network': { debian: ['iproute2'] },
   'robustness/processes': { debian: ['iproute2'] },
   'robustness/recovery': { debian: PYTHON_GRPC },
   'robustness/simulation': {},

@@ -9,6 +9,8 @@ import { text } from 'node:stream/consumers';
 import type { Ended } from './processes.js';
 import { ProcessorShare } from './processor-share.js';
 
+const UNUSED_MAC = '02:00:00:00:00:01';
+
 /** What keeps this machine from having several; undefined: nothing. */
 export function hostsMissing(): string | undefined {
   const name = `rc-try-${process.pid}`;
@@ -84,6 +86,15 @@ export class Hosts {
 
   join(name: string, address: string): void {
     this.ip(name, 'route', 'del', 'unreachable', address);
+  }
+
+  /** Drops the packets from a host to an address until `stopDropping`. The sender gets no error. */
+  drop(name: string, address: string): void {
+    this.ip(name, 'neighbour', 'replace', address, 'lladdr', UNUSED_MAC, 'dev', 'eth0');
+  }
+
+  stopDropping(name: string, address: string): void {
+    this.ip(name, 'neighbour', 'del', address, 'dev', 'eth0');
   }
 
   /** Each program that begins there from now on has so much of one processor. */

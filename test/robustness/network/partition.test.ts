@@ -1,0 +1,184 @@
+/**
+ * A real partition, in network namespaces: instances are cut off from the members, but not from
+ * their callers. The callers must not notice, from the cut until after the recovery. The cut lasts
+ * 30 s; `node test/tools/drill.mjs network/partition` makes it two minutes and prints the figures.
+ */
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { expect, onTestFinished, test } from 'vitest';
+import { fieldsOf } from '../../../src/roll/split.js';
+import { MAIN } from '../../support/cluster.js';
+import { figure, progress, scaled, seconds, until } from '../../support/drill.js';
+import { FLEET, type FleetInstance, type FleetPlan, firstLine } from '../../support/fleet.js';
+import { Hosts, hostsMissing, type Program } from '../../support/hosts.js';
+import { needs } from '../../support/needs.js';
+import { temporaryDirectory } from '../../support/temporary-directory.js';
+
+const CALLER = fileURLToPath(
+  new URL('../../support/programs/partition-caller.mjs', import.meta.url),
+);
+const CUT_MS = scaled(30_000, 120_000);
+const TIMEOUT_MS = 10_000;
+const DEADLINE_MS = 120_000;
+const MEMBERS = { r1: '10.81.0.1', r2: '10.81.0.2', r3: '10.81.0.3' };
+const HOSTS = { cut: '10.81.0.4', connected: '10.81.0.5', caller: '10.81.0.6' };
+const LARGE = 30;
+/** How many times its usual share one instance of a large service may get in one second. */
+const SHARE_FACTOR_MAX = 3;
+const SPLIT_AT_0 = fieldsOf({ tag: 'version', value: 'new', weight: 0, seed: 's' });
+
+interface Service {
+  readonly name: string;
+  readonly via: NonNullable<FleetInstance['via']>;
+  /** Instances that receive traffic, and how many of them are cut off. */
+  readonly size: number;
+  readonly cut: number;
+  readonly minimumHealthy: number;
+  /** The host of three further instances, of a version at weight 0. */
+  readonly idleOn?: 'cut' | 'connected';
+}
+
+const SERVICES: readonly Service[] = [
+  { prefix: 'all', share: 1, minimumHealthy: 0 },
+  { prefix: 'most', share: 0.6, minimumHealthy: 50 },
+].flatMap(({ prefix, share, minimumHealthy }) => {
+  const service = (name: string, via: Service['via'], size: number): Service => ({
+    name: `${prefix}-${name}-${size}`,
+    via,
+    size,
+    cut: Math.round(size * share),
+    minimumHealthy,
+  });
+  const vias = ['sdk', 'eureka', 'consul-ttl', 'consul-http'] as const;
+  return [
+    ...vias.flatMap((via) => [service(via, via, 3), service(via, via, LARGE)]),
+    { ...service('split', 'sdk', 3), idleOn: 'connected' },
+    { ...service('split-cut', 'sdk', 3), idleOn: 'cut' },
+  ];
+});
+
+interface Calls {
+  /** By "<service>/<id>". */
+  readonly responses: Readonly<Record<string, number>>;
+  readonly errors: readonly string[];
+}
+
+/** One second of one service, as the caller prints it. */
+interface Second extends Readonly<Record<'sdk' | 'dns', Calls>> {
+  readonly healthy: number;
+  readonly suspects: number;
+}
+
+const totalOf = ({ size, idleOn }: Service): number => size + (idleOn === undefined ? 0 : 3);
+
+function instancesOn(host: 'cut' | 'connected'): FleetInstance[] {
+  return SERVICES.flatMap((service) => {
+    const { name, via, size, cut, idleOn } = service;
+    return Array.from({ length: totalOf(service) }, (_, i) => i)
+      .filter((i) => host === (i >= size ? idleOn : i < cut ? 'cut' : 'connected'))
+      .map((i) => {
+        const version = i < size ? 'old' : 'new';
+        // Spreads the heartbeats over their whole interval.
+        const delayMs = ((i % size) / size) * (TIMEOUT_MS / 3);
+        const id = `${name}-${version}-${i}`;
+        return { service: name, id, address: HOSTS[host], tags: { version }, via, delayMs };
+      });
+  });
+}
+
+/** Starts the members, the instances and the caller. */
+async function startAll(hosts: Hosts, directory: string): Promise<Program> {
+  for (const [name, address] of Object.entries({ ...MEMBERS, ...HOSTS }))
+    hosts.add(name, `${address}/24`);
+  const founders = Object.entries(MEMBERS).map(([name, address]) => `${name}=${address}:8656`);
+  for (const [name, address] of Object.entries(MEMBERS)) {
+    const identity = ['--name', name, '--initial-members', founders.join()];
+    const place = ['--data', join(directory, name), '--listen', address, '--insecure'];
+    const adapters = ['--dns', '--eureka', '--consul', '--consul-checks', '10.81.0.0/24'];
+    hosts.run(name, MAIN, 'serve', ...identity, ...place, ...adapters);
+  }
+  const members = Object.values(MEMBERS).map((address) => ({
+    grpc: `${address}:8655`,
+    consul: `${address}:8500`,
+    eureka: `${address}:8761`,
+  }));
+  const endpoints = members.map(({ grpc }) => grpc);
+  const status = ['--insecure', '--endpoints', endpoints.join(), 'status', '--wait'];
+  expect(await hosts.ended('caller', MAIN, ...status, '--timeout', '60s')).toMatchObject({
+    code: 0,
+  });
+  for (const host of ['cut', 'connected'] as const) {
+    const plan: FleetPlan = { members, instances: instancesOn(host), timeoutMs: TIMEOUT_MS };
+    await firstLine(hosts.run(host, FLEET, JSON.stringify(plan)));
+  }
+  const services = SERVICES.map((service) => ({
+    name: service.name,
+    size: totalOf(service),
+    settings: { minimumHealthy: service.minimumHealthy, fields: service.idleOn ? SPLIT_AT_0 : {} },
+    callsPerSecond: service.size === LARGE ? 60 : 8,
+  }));
+  const dns = Object.values(MEMBERS).map((address) => `${address}:8600`);
+  const caller = hosts.run('caller', CALLER, JSON.stringify({ endpoints, dns, services }));
+  await firstLine(caller);
+  return caller;
+}
+
+function summarize(service: Service, history: readonly Second[], way: 'sdk' | 'dns') {
+  const sum = (counts: readonly number[]) => counts.reduce((total, count) => total + count, 0);
+  const calls = history.map((second) => second[way]);
+  const responses = calls.flatMap(({ responses }) => Object.entries(responses));
+  const factors = calls.map(({ responses }) => {
+    const counts = Object.values(responses);
+    return (Math.max(0, ...counts) / Math.max(1, sum(counts))) * service.size;
+  });
+  return {
+    name: `${service.name} by ${way}`,
+    succeeded: sum(responses.map(([, count]) => count)),
+    errors: calls.flatMap(({ errors }) => errors),
+    idle: sum(responses.map(([id, count]) => (id.includes('-new-') ? count : 0))),
+    shareFactor: Math.max(...factors),
+  };
+}
+
+test('callers do not notice that instances are cut off from the members', async (context) => {
+  needs(context, hostsMissing());
+  const directory = temporaryDirectory();
+  const hosts = new Hosts();
+  onTestFinished(() => hosts.close());
+  const caller = await startAll(hosts, directory);
+  const history = () => caller.said.map(({ services }) => services as Second[]);
+  const setLinks = (action: 'drop' | 'stopDropping'): void => {
+    for (const [name, address] of Object.entries(MEMBERS)) {
+      hosts[action]('cut', address);
+      hosts[action](name, HOSTS.cut);
+    }
+  };
+
+  setLinks('drop');
+  progress('cut');
+  await sleep(CUT_MS);
+  const duringCut = history().at(-1)!;
+  setLinks('stopDropping');
+  progress('healed');
+  const healedAtMs = performance.now();
+  const isWhole = ({ healthy }: Second, i: number) => healthy === totalOf(SERVICES[i]!);
+  await until(() => history().at(-1)!.every(isWhole), 'all are healthy again', DEADLINE_MS);
+  figure('cut for', seconds(CUT_MS));
+  figure('all healthy again after', seconds(performance.now() - healedAtMs));
+  await sleep(TIMEOUT_MS);
+
+  for (const [i, service] of SERVICES.entries()) {
+    // Shows that the cut was effective.
+    expect.soft(duringCut[i]!.suspects, `suspects of ${service.name}`).toBe(service.cut);
+    const seconds = history().map((line) => line[i]!);
+    for (const way of ['sdk', 'dns'] as const) {
+      const { name, succeeded, errors, idle, shareFactor } = summarize(service, seconds, way);
+      const failed = `${errors.length} of ${succeeded + errors.length} failed`;
+      figure(name, `${failed}, ${idle} at weight 0, largest share ${shareFactor.toFixed(1)} x`);
+      expect.soft({ errors: [...new Set(errors)], idle }, name).toEqual({ errors: [], idle: 0 });
+      if (service.size === LARGE)
+        expect.soft(shareFactor, name).toBeLessThanOrEqual(SHARE_FACTOR_MAX);
+    }
+  }
+}, 600_000);
