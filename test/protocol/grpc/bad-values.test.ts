@@ -93,6 +93,21 @@ describe('requests that make no sense', () => {
       ['session 2^53−1', first({ attach: { session: most, secret } }), 'SESSION_EXPIRED'],
       ['revoke 2^53−1', of(Sessions.Revoke, { session: most }), 'SESSION_EXPIRED'],
       ['port 0', of(Catalog.Hold, { service: 'f9' }), 'INVALID_ARGUMENT'],
+      [
+        'tag consul in Hold',
+        of(Catalog.Hold, { service: 'f9', port: 1, tags: { consul: '' } }),
+        'INVALID_ARGUMENT',
+      ],
+      [
+        'tag eureka in Keep',
+        of(Catalog.Keep, { service: 'f9', port: 1, tags: { eureka: '' } }),
+        'INVALID_ARGUMENT',
+      ],
+      [
+        'tag consul in Register',
+        of(Catalog.Register, { service: 'f9', port: 1, static: true, tags: { consul: '' } }),
+        'INVALID_ARGUMENT',
+      ],
       ['port 65536', of(Catalog.Hold, { service: 'f9', port: 65_536 }), 'INVALID_ARGUMENT'],
       [
         'percent 101',
