@@ -72,6 +72,8 @@ export class LiveSetCache {
   #release(entry: Entry): void {
     entry.users--;
     if (this.#entries.get(entry.key) !== entry) return;
+    // Keeps the set, and its recent changes, for a client that reconnects.
+    entry.set.asked();
     this.#measure(entry);
     // Before it becomes a candidate itself: a set larger than the bound is not read at each request.
     this.#enforceBounds();

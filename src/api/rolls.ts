@@ -186,7 +186,6 @@ async function withSet<Shown>(
   try {
     return await read(set);
   } finally {
-    set.asked();
     release();
   }
 }
