@@ -11,11 +11,6 @@ import type { Split } from '../types/split.js';
 
 const HASHES = 2 ** 32;
 const ALL = 100;
-/** Of a record of DNS, and of Consul. */
-const WEIGHT_MAX = 65_535;
-
-/** What a split looks at. */
-type Member = Pick<Instance, 'tags' | 'state' | 'weight'>;
 
 /** What cannot be read is as if it was not set. */
 export function splitOf(settings?: Pick<ServiceSettings, 'fields'>): Split | undefined {
@@ -45,63 +40,8 @@ export function stageOf({ seed, weight }: Split): string {
   return `${seed}/${weight}`;
 }
 
-/**
- * For callers that heed weights and know no keys: whole ones up to `most` that make the same share, without the version that has
- * none of the users.
- */
-export function weighted<T extends Member>(
-  instances: readonly T[],
-  split: Split | undefined,
-  most = WEIGHT_MAX,
-): readonly T[] {
-  const sides = split && sidesOf(instances, split, itself);
-  if (sides === undefined) return instances;
-  const { weight: share } = split!;
-  if (share === 0) return sides.old;
-  if (share === ALL) return sides.new;
-  const weigh = (side: readonly T[], part: number) => {
-    const up = side.filter(isUp);
-    const sum = up.reduce((total, { weight }) => total + weight, 0);
-    // Weights that are all 0 say only that all are equal.
-    return (weight: number) => (sum > 0 ? (weight / sum) * part : part / up.length);
-  };
-  const [old, fresh] = [weigh(sides.old, ALL - share), weigh(sides.new, share)];
-  const weights = instances.map((each) => (isOfNew(each, split!) ? fresh : old)(each.weight));
-  // Nobody calls the others: a heavy one that drains would leave no room between those who are called.
-  const heaviest = weights.filter((_, i) => isUp(instances[i]!)).reduce((a, b) => Math.max(a, b));
-  return instances.map((each, i) => {
-    const weight = Math.min(1, weights[i]! / heaviest) * most;
-    return { ...each, weight: weight > 0 ? Math.max(1, Math.round(weight)) : 0 };
-  });
-}
-
 export type Side = 'old' | 'new';
 
 export function sideOf(instance: Pick<Instance, 'tags'>, split: Split): Side {
   return isOfNew(instance, split) ? 'new' : 'old';
-}
-
-interface Sides<T> {
-  readonly old: readonly T[];
-  readonly new: readonly T[];
-}
-
-/** Undefined: one version has nobody who is UP, so that the other has all users. */
-export function sidesOf<T>(
-  all: readonly T[],
-  split: Split,
-  memberOf: (one: T) => Member,
-): Sides<T> | undefined {
-  const isNew = (one: T): boolean => isOfNew(memberOf(one), split);
-  const sides = { old: all.filter((one) => !isNew(one)), new: all.filter(isNew) };
-  const isServing = (one: T): boolean => isUp(memberOf(one));
-  return sides.old.some(isServing) && sides.new.some(isServing) ? sides : undefined;
-}
-
-function itself<T>(one: T): T {
-  return one;
-}
-
-function isUp({ state }: Member): boolean {
-  return state === 'UP';
 }
