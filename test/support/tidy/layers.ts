@@ -330,3 +330,25 @@ export function clockProblems(path: string, source: string): string[] {
         : [],
     );
 }
+
+/** Files that may compare a state with UP: the rule itself, and code that only reports a state. */
+const MAY_COMPARE_UP = [
+  'types/instance.ts',
+  'roll/routing.ts',
+  'roll/suspects.ts',
+  'codec/instance.ts',
+  'tree/commands/suspects.ts',
+  'cli/check/follow.ts',
+  'cli/mirror/kubernetes-source.ts',
+  'cli/roll.ts',
+  'cli/suspects.ts',
+  'doors/consul/agent.ts',
+  'doors/consul/entries.ts',
+  'doors/eureka/instance.ts',
+];
+
+/** A private idea of which instances are UP overlooks suspects, weights and splits. */
+export function routingProblems(path: string, source: string): string[] {
+  if (MAY_COMPARE_UP.includes(path) || !/[=!]== 'UP'/.test(source)) return [];
+  return [`src/${path}: compares a state with UP; use isHealthy or roll/routing.ts`];
+}

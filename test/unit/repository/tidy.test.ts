@@ -13,6 +13,7 @@ import {
   importProblems,
   LAYERS,
   purityProblems,
+  routingProblems,
 } from '../../support/tidy/layers.js';
 import {
   deadFiles,
@@ -93,6 +94,11 @@ describe('the repository', () => {
 
   test('keeps its pure layers pure', () => {
     expect(over(src, belowSrc(purityProblems))).toEqual([]);
+  });
+
+  test('decides in one place which instances are UP', () => {
+    expect(over(src, belowSrc(routingProblems))).toEqual([]);
+    expect(routingProblems('doors/dns/zone.ts', "state === 'UP'")).toHaveLength(1);
   });
 
   test('does not use the system clock in protocol adapters', () => {
