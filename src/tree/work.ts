@@ -141,6 +141,12 @@ export class Work {
     return this.envelope.hidesSuspects && this.state.hidden.includes(node) ? undefined : node;
   }
 
+  /** Refuses a write to a listed suspect: new data would erase its mark. */
+  suspectRefusal(node: NodeRecord): Refused | undefined {
+    if (!this.state.hidden.includes(node)) return undefined;
+    return refused('DENIED', `${node.path} timed out and is a suspect: register it again`);
+  }
+
   /** A node's stat as the sender sees it. */
   visibleStat({ path }: NodeRecord, stat: NodeStat): NodeStat {
     return this.envelope.hidesSuspects ? this.state.hidden.visibleStat(path, stat) : stat;

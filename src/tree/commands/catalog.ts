@@ -54,7 +54,8 @@ export function applyUpdate(body: UpdateInstance, work: Work): Outcome {
   if (node.stat.incarnation !== body.incarnation) return refused('REPLACED', path);
   const isAllowed = isOwn(node, work) || (isFree(node, work) && work.may(WRITE, node));
   if (!isAllowed) return refused('DENIED', path);
-  const refusal = work.overQuota(path, body.data.length - node.dataLength);
+  const refusal =
+    work.suspectRefusal(node) ?? work.overQuota(path, body.data.length - node.dataLength);
   return refusal ?? { type: 'set', stat: work.setData(node, body.data) };
 }
 

@@ -83,7 +83,8 @@ export function applySet(body: SetData, work: Work): DataSet | Refused {
   if (body.version !== ANY_VERSION && body.version !== node.version) {
     return refused('BAD_VERSION', body.path);
   }
-  const refusal = work.overQuota(body.path, body.data.length - node.dataLength);
+  const refusal =
+    work.suspectRefusal(node) ?? work.overQuota(body.path, body.data.length - node.dataLength);
   if (refusal !== undefined) return refusal;
   return { type: 'set', stat: work.visibleStat(node, work.setData(node, body.data)) };
 }

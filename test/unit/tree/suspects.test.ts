@@ -141,6 +141,18 @@ it.each<[string, (setting: ReturnType<typeof registered>) => unknown]>([
   expect([setting.driver.names(WEB), suspectsOf(setting.driver)]).toEqual([[], []]);
 });
 
+it('refuses writes to a listed suspect, which would make it look healthy', () => {
+  const { driver } = timedOut('listed');
+  const data = encodeInstance(spec());
+  const { incarnation } = instanceOf(driver);
+  const set = { kind: 'set', path: A, data, version: -1 } as const;
+  const updated = { kind: 'updateInstance', service: 'web', id: 'a', incarnation, data } as const;
+  const transact = { kind: 'transact', guards: [], operations: [set] } as const;
+  const answers = [set, updated, transact].map((body) => driver.answer(body));
+  expect(answers).toEqual(['DENIED', 'DENIED', 'DENIED']);
+  expect(instanceOf(driver).suspect).toBe(true);
+});
+
 describe('updateSuspect', () => {
   it('lists, unlists and ends a suspect', () => {
     const { driver } = timedOut('unlisted');

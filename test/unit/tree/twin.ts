@@ -286,6 +286,7 @@ export class Twin {
         if (node === undefined) return 'NO_NODE';
         if (!this.#may(node, 2)) return 'DENIED';
         if (op.version !== -1 && op.version !== node.version) return 'BAD_VERSION';
+        if (this.sessions.get(node.owner)?.isKeeper) return 'DENIED';
         if (this.#isOver([], op.data.length - lengthOf(node.data), op.path)) {
           return 'QUOTA_EXCEEDED';
         }

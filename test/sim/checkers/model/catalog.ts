@@ -98,6 +98,7 @@ export function updateInstance(body: UpdateInstance, work: Work): Outcome {
   if (node === undefined) return refused('NO_NODE');
   if (node.stat.incarnation !== body.incarnation) return refused('REPLACED');
   if (!isOwn(node, work) && !isAnyones(node, work)) return refused('DENIED');
+  if (work.state.sessions?.get(node.stat.owner)?.isKeeper) return refused('DENIED');
   const problem = work.overQuota([node.path], body.data.length - node.data.length, false);
   return problem ?? { type: 'set', stat: work.set(node, body.data) };
 }

@@ -67,6 +67,7 @@ function set({ path, data, version }: SetData, work: Work): DataSet | Refused {
   const node = work.get(path);
   if (node === undefined) return refused('NO_NODE');
   if (version !== -1 && version !== node.stat.version) return refused('BAD_VERSION');
+  if (work.state.sessions?.get(node.stat.owner)?.isKeeper) return refused('DENIED');
   const problem = work.overQuota([path], data.length - node.data.length, false);
   return problem ?? { type: 'set', stat: work.set(node, data) };
 }
