@@ -146,13 +146,19 @@ const ZOOKEEPER_SHARE = 3;
 /** One of so many has servers that register by saying so again and again. */
 const KEPT_SHARE = 4;
 
+/** One of so many has services that are cut off as a whole. Each program is a service. */
+const OUTAGES_SHARE = 3;
+const OUTAGES: Clients = { atOnce: 3, max: 3, deaths: 0 };
+
 /** At least one kind. */
 function drawFleets(world: World): ReadonlyMap<string, Clients> {
   const which = world.stream('fleets').pick(['raw', 'raw', 'sdk', 'both', 'both']);
   const names = which === 'both' ? ['raw', 'sdk'] : [which];
   if (world.stream('zookeeper').below(ZOOKEEPER_SHARE) === 0) names.push('zookeeper');
   if (world.stream('kept').below(KEPT_SHARE) === 0) names.push('kept');
-  return new Map(names.map((name) => [name, drawClients(world.stream(`clients ${name}`))]));
+  const fleets = new Map(names.map((name) => [name, drawClients(world.stream(`clients ${name}`))]));
+  if (world.stream('outages').below(OUTAGES_SHARE) === 0) fleets.set('outages', OUTAGES);
+  return fleets;
 }
 
 function drawClients(random: SeededRandom): Clients {

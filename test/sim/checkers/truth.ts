@@ -12,6 +12,7 @@ import { asRevision, asTerm, NO_SESSION, type SessionId } from '../../../src/typ
 import type { Problem } from '../parts.js';
 import type { AppliedEntry, Truth } from './history.js';
 import type { Entry } from './inside/entries.js';
+import type { Commit } from './inside/suspect-history.js';
 import { Past } from './past.js';
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };
@@ -36,14 +37,15 @@ export class TruthLog {
     this.#digests.push(this.tree.digest());
   }
 
-  /** The next committed entry. */
-  add(entry: Entry): void {
+  /** The next committed entry. Returns what it was and did. */
+  add(entry: Entry): Omit<Commit, 'atMs'> {
     const { index, term, time, kind, bytes } = entry;
     const context = { revision: asRevision(index), term: asTerm(term), time };
-    if (kind === 'command') this.#apply(bytes, context);
-    else if (kind === 'noop') this.tree.advance(context.revision);
-    else this.tree.reconfigure(decodeConfiguration(bytes)!, context);
+    const applied = kind === 'command' ? this.#apply(bytes, context) : undefined;
+    if (kind === 'noop') this.tree.advance(context.revision);
+    else if (kind !== 'command') this.tree.reconfigure(decodeConfiguration(bytes)!, context);
     this.#digests.push(this.tree.digest());
+    return { ...context, body: applied?.body, events: applied?.events ?? [] };
   }
 
   /** A member has applied this far, and no member had before. */
@@ -81,7 +83,7 @@ export class TruthLog {
     };
   }
 
-  #apply(bytes: Uint8Array, context: EntryContext): void {
+  #apply(bytes: Uint8Array, context: EntryContext): Pick<Commit, 'body' | 'events'> {
     const command = decodeCommand(bytes);
     const result =
       command === undefined
@@ -93,6 +95,7 @@ export class TruthLog {
     for (const event of result.events) this.#own(event);
     if (command !== undefined) this.#note(command, context, result);
     if (result.session?.type === 'ended') this.#end(result.session.session, revision);
+    return { body: command?.body, events: result.events };
   }
 
   /** What was skipped answered nobody. What was answered from memory was a sign of life. */

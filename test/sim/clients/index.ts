@@ -1,6 +1,7 @@
 /** Every kind of client program that a simulated cluster can have. */
 import type { FleetFactory } from '../parts.js';
 import { createKeptFleet } from './kept/fleet.js';
+import { createOutageFleet } from './kept/outages.js';
 import { createRawFleet } from './raw/fleet.js';
 import { SdkFleet } from './sdk/index.js';
 import { createZooKeeperFleet } from './zookeeper/fleet.js';
@@ -10,4 +11,5 @@ export const FLEETS: readonly FleetFactory[] = [
   (cluster) => new SdkFleet(cluster),
   createZooKeeperFleet,
   createKeptFleet,
+  createOutageFleet,
 ];

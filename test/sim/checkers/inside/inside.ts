@@ -15,12 +15,12 @@ import { DeadSessions } from './dead-sessions.js';
 import { Ends } from './ends.js';
 import { Entries } from './entries.js';
 import { Leaders } from './leaders.js';
-import { MassLosses } from './mass-losses.js';
 import { MemberLog } from './member-log.js';
 import { Monotony } from './monotony.js';
 import { PowerProbe } from './power-probe.js';
 import { Promises } from './promises.js';
 import { States } from './states.js';
+import { Suspects } from './suspects.js';
 import { tapped } from './tap.js';
 
 /** A member, and what is kept of it over its lives. */
@@ -47,9 +47,8 @@ export class Inside implements StepCheck {
   readonly #states: States;
   readonly #ends: Ends;
   readonly #power: PowerProbe;
+  readonly #suspects: Suspects;
   #applied = 0;
-  /** When a member began anew last: of what was committed before, it remembers less than the others. */
-  #knownFrom = 0;
   /** The member that leads, with a committed entry of its own, and since when. */
   #leading: SimMember | undefined;
   #leadsSinceMs = 0;
@@ -72,6 +71,7 @@ export class Inside implements StepCheck {
     cluster.roster = this.#configurations;
     this.#states = new States(this.truth, problem);
     this.#ends = new Ends(problem);
+    this.#suspects = new Suspects(this.truth.tree, problem, (what) => world.count(what));
     this.#power = new PowerProbe(cluster);
     this.#watched = members.map((sim) => this.#watch(sim, entries));
     cluster.onAdded((sim) => void this.#watched.push(this.#watch(sim, entries)));
@@ -108,9 +108,7 @@ export class Inside implements StepCheck {
       sessions,
       attachedMs: (session) => this.truth.attachedMs(session),
     });
-    const leaderMs = this.#leading?.clock.wallMs() ?? 0;
-    const judged = { nowMs, ledFromMs: keptFromMs, knownFrom: this.#knownFrom, leaderMs };
-    new MassLosses(problem).final(this.tell(), this.truth.tree, judged);
+    this.#suspects.final({ fromMs: keptFromMs, untilMs: nowMs });
   }
 
   /** As of the newest state that a member holds; of a cluster that is no more, all that it had committed. */
@@ -146,7 +144,6 @@ export class Inside implements StepCheck {
   #livesOf(watched: Watched): readonly Life[] {
     const { sim, life } = watched;
     if (sim.member === life?.member) return life === undefined ? [] : [life];
-    this.#knownFrom = this.committed.last;
     watched.life = sim.member === undefined ? undefined : this.#lifeOf(watched, sim.member);
     return [life, watched.life].filter((one) => one !== undefined);
   }
@@ -196,7 +193,7 @@ export class Inside implements StepCheck {
     const { truth, committed } = this;
     while (truth.tree.revision < committed.last) {
       const entry = committed.at(truth.tree.revision + 1)!;
-      truth.add(entry);
+      this.#suspects.observe({ ...truth.add(entry), atMs: this.#cluster.world.nowMs() });
     }
     for (const { member } of lives) {
       const { revision } = member.core.tree;

@@ -66,7 +66,7 @@ class MannersOfOne implements MemberTap, MemberEars {
     const loyalMs = loyalTicks * tuning.raftTickMs * (1 - RATE_ERROR);
     this.#loyalty = new Loyalty({ name, raft, nowMs, loyalMs }, problem);
     this.#reign = new Reign(name, limitsOf(sim), problem);
-    // Nobody speaks for a keeper: M2 says when that may end.
+    // Nobody speaks for a keeper: M5 says when that may end.
     const timeoutMsOf = (id: number) => {
       const session = sim.member?.core.tree.session(asSessionId(id));
       return session?.isKeeper === true ? undefined : session?.timeoutMs;

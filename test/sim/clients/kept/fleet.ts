@@ -14,8 +14,8 @@ import { KeptServer, SERVICE } from './server.js';
 const OUTAGE_MS = 4_000;
 
 /**
- * In every second run all servers fall silent together, and then come back. Faults alone lose too many at once in one run
- * of twenty-five, and hardly ever let a suspect claim its place.
+ * In every second run all servers are cut off together, and then come back. They share an address,
+ * so one that registers again ends the suspects of the others (M1).
  */
 function drawOutage({ world }: SimCluster, random: SeededRandom): () => boolean {
   if (random.below(2) === 0) return () => false;
@@ -50,7 +50,9 @@ export function createKeptFleet(cluster: SimCluster, chance: SeededRandom): Flee
     create: (name, random) => {
       polls.isOn = true;
       callers.isOn = true;
-      return new KeptServer(cluster, name, random, isCutOff);
+      const ttlMs = random.pick([2_000, 3_000]);
+      const terms = { service: SERVICE, address: '10.0.0.9', ttlMs, isSteady: false, isCutOff };
+      return new KeptServer(cluster, name, random, terms);
     },
   };
 }

@@ -1,6 +1,7 @@
 /** One of them: registers by `Catalog.Keep`, each time through a connection of its own, as a script would. */
+import type { CallContext } from '../../../../src/api/attach.js';
+import { KeptRegistrations } from '../../../../src/api/kept.js';
 import { instancePath } from '../../../../src/codec/instance.js';
-import type { Instance } from '../../../../src/gen/index.js';
 import { services } from '../../../../src/rpc/definitions.js';
 import { isRollcallError } from '../../../../src/types/errors.js';
 import { historyToken } from '../../../../src/types/history.js';
@@ -9,6 +10,7 @@ import type { ClientRecorder, SessionRecorder } from '../../checkers/recorder.js
 import { timeOf } from '../../clock.js';
 import type { SimCluster, SimProgram } from '../../parts.js';
 import { SimProcess } from '../../process.js';
+import type { Life } from '../../sim-member.js';
 import type { SeededRandom } from '../../world.js';
 import { type Caller, type ClientNet, clientNetOf } from '../net/client-net.js';
 import { SimChannel } from '../sdk/channel.js';
@@ -18,12 +20,31 @@ export const SERVICE = 'kept';
 const TIMEOUT_MS = 1_000;
 const { Catalog } = services;
 
+/** The caller of what a member does by itself. */
+export const OWN_CALLER = {
+  party: { identities: ['ip:10.0.0.7'] },
+  address: '10.0.0.7',
+  timeoutMs: TIMEOUT_MS,
+};
+
+export type MemberCall = (context: CallContext, life: Life) => Promise<void>;
+
+export interface ServerTerms {
+  readonly service: string;
+  readonly address: string;
+  readonly ttlMs: number;
+  /** It never changes its port, and never leaves. */
+  readonly isSteady: boolean;
+  isCutOff(): boolean;
+  /** While it is cut off, a member renews its session and reports that its probes time out. */
+  probe?(call: MemberCall): void;
+}
+
 export class KeptServer implements SimProgram {
   readonly name: string;
-  readonly #ttlMs: number;
+  readonly #terms: ServerTerms;
   readonly #cluster: SimCluster;
   readonly #random: SeededRandom;
-  readonly #isCutOff: () => boolean;
   readonly #net: ClientNet;
   readonly #process: SimProcess;
   readonly #time: Time;
@@ -37,13 +58,12 @@ export class KeptServer implements SimProgram {
   #isLeaving = false;
   isGone = false;
 
-  constructor(cluster: SimCluster, name: string, random: SeededRandom, isCutOff: () => boolean) {
+  constructor(cluster: SimCluster, name: string, random: SeededRandom, terms: ServerTerms) {
     const { world } = cluster;
     this.name = name;
-    this.#ttlMs = random.pick([2_000, 3_000]);
+    this.#terms = terms;
     this.#cluster = cluster;
     this.#random = random;
-    this.#isCutOff = isCutOff;
     this.#net = clientNetOf(cluster);
     this.#process = new SimProcess(world);
     const clock = { nowMs: () => world.nowMs(), wallMs: () => world.wallMs(), rate: 1 };
@@ -53,9 +73,9 @@ export class KeptServer implements SimProgram {
   }
 
   start(): void {
-    const act = (): void => void (this.#isCutOff() || this.#act());
+    const act = (): void => void (this.#terms.isCutOff() ? this.#probe() : this.#act());
     this.#process.run(act);
-    this.#process.every(this.#ttlMs / 3, act);
+    this.#process.every(this.#terms.ttlMs / 3, act);
   }
 
   die(): void {
@@ -74,7 +94,7 @@ export class KeptServer implements SimProgram {
 
   /** What it says differs now and then, and now and then it goes for a while. */
   async #act(): Promise<void> {
-    const chance = this.#random.below(20);
+    const chance = this.#terms.isSteady ? undefined : this.#random.below(20);
     if (chance === 0) this.#port++;
     const terms = { net: this.#net, caller: this.#caller, time: this.#time, tap: noStream };
     const channel = new SimChannel(this.#random.pick(this.#net.endpoints), terms);
@@ -91,15 +111,28 @@ export class KeptServer implements SimProgram {
   async #keep(channel: SimChannel): Promise<void> {
     const { world } = this.#cluster;
     const sentMs = world.nowMs();
-    const place = { address: '10.0.0.9', port: this.#port, takeover: true };
-    const said = { service: SERVICE, id: this.name, ...place, ttlMs: this.#ttlMs };
+    const place = { address: this.#terms.address, port: this.#port, takeover: true };
+    const said = {
+      service: this.#terms.service,
+      id: this.name,
+      ...place,
+      ttlMs: this.#terms.ttlMs,
+    };
     const { instance } = await channel.ask(Catalog.Keep, said, { timeoutMs: TIMEOUT_MS });
     world.count('kept registrations heard');
-    const history = channel.history && historyToken(channel.history);
-    // Another cluster counts its sessions from the beginning.
-    if (history !== this.#history) this.#sessions.clear();
-    this.#history = history;
-    this.#heard(instance!, sentMs);
+    this.#heard(instance!.incarnation, sentMs, channel.history && historyToken(channel.history));
+  }
+
+  #probe(): void {
+    const { service, ttlMs, probe } = this.#terms;
+    const { history, world } = this.#cluster;
+    const sentMs = world.nowMs();
+    probe?.(async (context, { member }) => {
+      const named = { service, id: this.name };
+      await new KeptRegistrations(context).reportTimeout(named, OWN_CALLER, ttlMs);
+      const node = member.core.tree.get(instancePath(service, this.name));
+      if (node !== undefined) this.#heard(node.stat.incarnation, sentMs, history);
+    });
   }
 
   async #leave(channel: SimChannel): Promise<void> {
@@ -107,21 +140,24 @@ export class KeptServer implements SimProgram {
     this.#isLeaving = true;
     await channel.ask(
       Catalog.Leave,
-      { service: SERVICE, id: this.name },
+      { service: this.#terms.service, id: this.name },
       { timeoutMs: TIMEOUT_MS },
     );
     this.#isLeaving = false;
   }
 
   /** Whose session that is, the members know; nothing when it is over by now. */
-  #heard({ incarnation }: Instance, sentMs: number): void {
-    const path = instancePath(SERVICE, this.name);
+  #heard(incarnation: number, sentMs: number, history: string | undefined): void {
+    // Another cluster counts its sessions from the beginning.
+    if (history !== this.#history) this.#sessions.clear();
+    this.#history = history;
+    const path = instancePath(this.#terms.service, this.name);
     const nodes = this.#cluster.members.flatMap(({ member }) => member?.core.tree.get(path) ?? []);
     const session = nodes.find(({ stat }) => stat.incarnation === incarnation)?.stat.owner;
     if (session === undefined) return;
     const known = this.#sessions.get(session);
     if (known !== undefined) return known.touched(sentMs);
-    const terms = { session, timeoutMs: this.#ttlMs, graceMs: 0, history: this.#history };
+    const terms = { session, timeoutMs: this.#terms.ttlMs, graceMs: 0, history: this.#history };
     const record = this.#recorder.session(terms, sentMs);
     if (this.#isLeaving) record.closeAsked();
     this.#sessions.set(session, record);

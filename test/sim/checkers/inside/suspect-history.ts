@@ -1,0 +1,111 @@
+/** The states that services with suspects went through, recorded from the committed log. */
+import { suspectTimeoutOf } from '../../../../src/codec/balancing-fields.js';
+import { isInstancePath } from '../../../../src/codec/instance.js';
+import { decodeSettings } from '../../../../src/codec/settings.js';
+import { sideOf, splitOf } from '../../../../src/roll/split.js';
+import type { Tree } from '../../../../src/tree/tree.js';
+import type { CommandBody, EntryContext } from '../../../../src/types/command.js';
+import type { TreeEvent } from '../../../../src/types/event.js';
+import { type Instance, isHealthy } from '../../../../src/types/instance.js';
+import { parentPath } from '../../../../src/types/path.js';
+import { NO_SETTINGS } from '../../../../src/types/settings.js';
+
+/** A committed entry, with what applying it did. */
+export interface Commit extends EntryContext {
+  /** Undefined for an entry that is no command. */
+  readonly body: CommandBody | undefined;
+  readonly events: readonly TreeEvent[];
+  /** The simulated time at which it was committed. */
+  readonly atMs: number;
+}
+
+interface Member {
+  readonly path: string;
+  /** Undefined without a split. */
+  readonly side: string | undefined;
+}
+
+export interface SeenSuspect extends Member {
+  /** The entry by which it timed out. */
+  readonly began: Commit;
+  readonly source: 'session' | 'probe';
+  readonly timeoutMs: number;
+  readonly data: Uint8Array;
+  /** It is neither drained nor failed. */
+  readonly isUp: boolean;
+  readonly isListed: boolean;
+}
+
+export interface Snapshot {
+  /** The entry that led to this state. */
+  readonly commit: Commit;
+  readonly healthy: readonly Member[];
+  readonly suspects: readonly SeenSuspect[];
+  readonly minimumHealthy: number;
+  readonly suspectTimeoutMs: number;
+}
+
+export class SuspectHistory {
+  /** By the path of the service. A service is recorded from its first suspect on. */
+  readonly services = new Map<string, Snapshot[]>();
+  readonly #tree: Tree;
+  readonly #timeouts = new Map<number, Commit>();
+
+  constructor(tree: Tree) {
+    this.#tree = tree;
+  }
+
+  /** The tree has just applied this entry. Returns the states that it added. */
+  record(commit: Commit): readonly Snapshot[] {
+    const { members } = this.#tree;
+    for (const path of members.servicesWithSuspects())
+      if (!this.services.has(path)) this.services.set(path, []);
+    const added: Snapshot[] = [];
+    for (const [path, snapshots] of this.services) {
+      if (snapshots.length > 0 && !this.#mayChange(commit, path, snapshots.at(-1)!)) continue;
+      snapshots.push(this.#snapshot(path, commit));
+      added.push(snapshots.at(-1)!);
+    }
+    return added;
+  }
+
+  #mayChange({ body, events }: Commit, service: string, last: Snapshot): boolean {
+    if (body?.kind === 'setOverride' || body?.kind === 'expireOverride') return true;
+    if (this.#tree.members.suspects(service).length !== last.suspects.length) return true;
+    return events.some(
+      ({ path }) => path === service || (isInstancePath(path) && parentPath(path) === service),
+    );
+  }
+
+  #snapshot(service: string, commit: Commit): Snapshot {
+    const node = this.#tree.get(service);
+    const settings = (node && decodeSettings(node.data)) ?? NO_SETTINGS;
+    const split = splitOf(settings);
+    const memberOf = (one: Pick<Instance, 'tags'> & { readonly path: string }): Member => ({
+      path: one.path,
+      side: split && sideOf(one, split),
+    });
+    const suspects = this.#tree.members.suspects(service).map((suspect) => {
+      const { revision, source, timeoutMs, data } = suspect.row;
+      if (revision === commit.revision) this.#timeouts.set(revision, commit);
+      const began = this.#timeouts.get(revision)!;
+      const { isListed, state } = suspect;
+      return {
+        ...memberOf(suspect),
+        began,
+        source,
+        timeoutMs,
+        data,
+        isListed,
+        isUp: state === 'UP',
+      };
+    });
+    return {
+      commit,
+      healthy: [...this.#tree.members.instances(service)].filter(isHealthy).map(memberOf),
+      suspects,
+      minimumHealthy: settings.minimumHealthy,
+      suspectTimeoutMs: suspectTimeoutOf(settings.fields),
+    };
+  }
+}

@@ -1,0 +1,278 @@
+/**
+ * Checks the guarantees about suspects (M1 to M5) against the committed log. It shares no code with
+ * the rule or the leader's monitor, and has its own copy of their numbers. Deadlines count only
+ * while the leader is stable: after the faults have ended, in the last term.
+ */
+import { decodePlace, isInstancePath } from '../../../../src/codec/instance.js';
+import type { Tree } from '../../../../src/tree/tree.js';
+import { RATE_ERROR } from '../../clock.js';
+import type { Problem } from '../../parts.js';
+import { type Commit, type SeenSuspect, type Snapshot, SuspectHistory } from './suspect-history.js';
+
+const BURST_MIN = 3;
+const BURST_WINDOW_MS = 60_000;
+/** From the leader's decision to its commit. */
+const COMMIT_MS = 400;
+/** Until a stable leader has evaluated a change: two of the longest session ticks, and a margin. */
+const NOTICE_MS = 600;
+const SLACK_MS = NOTICE_MS + COMMIT_MS;
+/** The leader looks for empty placeholder sessions, and overrides of suspects, once per second. */
+const SLOW_SLACK_MS = 1_500 + SLACK_MS;
+
+export interface StablePeriod {
+  readonly fromMs: number;
+  readonly untilMs: number;
+}
+
+/** A condition that may hold for a suspect only for a limited time. */
+interface Limit {
+  readonly rule: string;
+  readonly text: string;
+  holds(suspect: SeenSuspect, snapshot: Snapshot): boolean;
+  allowedMs(suspect: SeenSuspect, snapshot: Snapshot): number;
+}
+
+export class Suspects {
+  readonly #tree: Tree;
+  readonly #problem: Problem;
+  readonly #count: (what: string) => void;
+  readonly #history: SuspectHistory;
+  /** The paths that were ever registered at an address and port. */
+  readonly #pathsAt = new Map<string | undefined, Set<string>>();
+  /** Placeholder sessions without a node, and since when. */
+  #emptySinceMs = new Map<number, number>();
+  #termStart: Commit | undefined;
+
+  /** `count` receives the situations that occurred, for the simulator's summary. */
+  constructor(tree: Tree, problem: Problem, count: (what: string) => void) {
+    this.#tree = tree;
+    this.#problem = problem;
+    this.#count = count;
+    this.#history = new SuspectHistory(tree);
+  }
+
+  /** The tree has just applied this entry. */
+  observe(commit: Commit): void {
+    if (commit.term !== this.#termStart?.term) this.#termStart = commit;
+    for (const { suspects } of this.#history.record(commit))
+      for (const suspect of suspects) if (suspect.began === commit) this.#checkCause(suspect);
+    for (const { type, path, cause, data } of commit.events)
+      if ((type === 'created' || type === 'changed') && cause !== 'loss' && isInstancePath(path))
+        this.#checkRegistration(path, addressOf(data), commit);
+    const empty = [...this.#tree.keepers()].filter(({ paths }) => paths.length === 0);
+    this.#emptySinceMs = new Map(
+      empty.map(({ session }) => [session, this.#emptySinceMs.get(session) ?? commit.atMs]),
+    );
+  }
+
+  /** `calm`: the time without faults, up to the end of the run. */
+  final(calm: StablePeriod): void {
+    const stable = { ...calm, fromMs: Math.max(calm.fromMs, this.#termStart?.atMs ?? 0) };
+    for (const snapshots of this.#history.services.values()) {
+      for (const limit of [BESIDE_HEALTHY, LAST_RESORT, BELOW_THRESHOLD, TOO_FEW, this.#lifetime])
+        this.#checkLimit(limit, snapshots, stable);
+      for (let i = 1; i < snapshots.length; i++) {
+        this.#checkEarlyEnd(snapshots[i - 1]!, snapshots[i]!);
+        this.#checkCut(snapshots, i, stable);
+        this.#checkRecovery(snapshots, i, stable);
+      }
+    }
+    for (const [session, sinceMs] of this.#emptySinceMs)
+      if (stable.untilMs - Math.max(sinceMs, stable.fromMs) > SLOW_SLACK_MS)
+        this.#problem(`M5: placeholder session ${session} has no suspect, and has not ended`);
+  }
+
+  #checkCause({ path, source, began: { body, revision } }: SeenSuspect): void {
+    this.#count(`suspects: ${source} timeout`);
+    const cause = body?.kind === 'expireSession' ? body.cause : body?.kind;
+    if (cause !== 'expiry' && cause !== 'reportTimeout')
+      this.#problem(`M1: ${path} became a suspect at ${revision} by ${cause}, not by a timeout`);
+  }
+
+  #checkRegistration(path: string, address: string | undefined, { revision }: Commit): void {
+    const node = this.#tree.get(path);
+    if (address === undefined || (node && this.#tree.session(node.stat.owner)?.isKeeper)) return;
+    this.#pathsAt.set(address, (this.#pathsAt.get(address) ?? new Set()).add(path));
+    for (const snapshots of this.#history.services.values())
+      for (const suspect of snapshots.at(-1)!.suspects)
+        if (addressOf(suspect.data) === address)
+          this.#problem(
+            `M1: ${suspect.path} is still a suspect after ${path} registered at ${address} at ${revision}`,
+          );
+  }
+
+  /** A new leader continues the suspect timeout, by the timestamps of the entries. */
+  readonly #lifetime: Limit = {
+    rule: 'M5',
+    text: 'outlived its suspect timeout',
+    holds: () => true,
+    allowedMs: ({ began }, { suspectTimeoutMs }) => {
+      const ageMs = Math.max(0, this.#termStart!.time - began.time);
+      return slowest(Math.max(0, suspectTimeoutMs - ageMs)) + SLACK_MS;
+    },
+  };
+
+  #checkLimit(limit: Limit, snapshots: readonly Snapshot[], stable: StablePeriod): void {
+    let since = new Map<string, number>();
+    for (const [i, snapshot] of snapshots.entries()) {
+      const fromMs = Math.max(snapshot.commit.atMs, stable.fromMs);
+      const untilMs = snapshots[i + 1]?.commit.atMs ?? stable.untilMs;
+      const isRetimed = snapshot.suspectTimeoutMs !== snapshots[i - 1]?.suspectTimeoutMs;
+      const before = isRetimed ? undefined : since;
+      since = new Map();
+      for (const suspect of snapshot.suspects.filter((one) => limit.holds(one, snapshot))) {
+        const sinceMs = before?.get(keyOf(suspect)) ?? fromMs;
+        since.set(keyOf(suspect), sinceMs);
+        if (untilMs - sinceMs <= limit.allowedMs(suspect, snapshot)) continue;
+        const time = `${Math.round(untilMs - sinceMs)} ms under a stable leader`;
+        this.#problem(`${limit.rule}: ${keyOf(suspect)} ${limit.text}: ${time}`);
+        return;
+      }
+    }
+  }
+
+  /** The leader may also end a suspect whose address another instance has taken. */
+  #checkEarlyEnd({ suspects, suspectTimeoutMs }: Snapshot, { commit, ...after }: Snapshot): void {
+    const { body, term, atMs } = commit;
+    if (body?.kind !== 'updateSuspect' || body.action !== 'end') return;
+    const suspect = suspects.find(({ path }) => path === body.path);
+    if (suspect === undefined || find(after, suspect) !== undefined) return;
+    this.#count('suspects: ended by the leader');
+    if (suspect.began.term !== term || this.#pathsAt.get(addressOf(suspect.data))!.size > 1) return;
+    const livedMs = atMs - suspect.began.atMs;
+    if (slowest(livedMs) < suspectTimeoutMs)
+      this.#problem(`M5: ${keyOf(suspect)} ended after ${Math.round(livedMs)} ms, too early`);
+  }
+
+  /**
+   * Instances that expire within half a timeout were all silent when the first expired. If they are
+   * the whole service, none of them may have left the list.
+   */
+  #checkCut(snapshots: readonly Snapshot[], index: number, stable: StablePeriod): void {
+    const { commit, healthy, suspects } = snapshots[index]!;
+    if (healthy.length > 0 || !suspects.some(({ began }) => began === commit)) return;
+    const group = suspects.filter(({ source, side, isUp, began, timeoutMs }) => {
+      const fromMs = Math.max(commit.atMs - timeoutMs / 2, stable.fromMs) + COMMIT_MS;
+      return source === 'session' && side === undefined && isUp && began.atMs >= fromMs;
+    });
+    if (group.length < BURST_MIN) return;
+    const first = Math.min(...group.map(({ began }) => began.revision));
+    const during = snapshots.slice(0, index + 1).filter((one) => one.commit.revision >= first);
+    const isWhole = during[0]!.healthy.every(({ path }) => group.some((one) => one.path === path));
+    if (!isWhole) return;
+    this.#count('suspects: whole service cut off');
+    const missing = group.find((one) => during.some((at) => find(at, one)?.isListed === false));
+    if (missing !== undefined)
+      this.#problem(`M4: ${keyOf(missing)} left the list while its whole service timed out`);
+  }
+
+  /** After the first suspect of a last resort has registered again, the others stay listed. */
+  #checkRecovery(snapshots: readonly Snapshot[], index: number, stable: StablePeriod): void {
+    const [before, { commit, healthy }] = [snapshots[index - 1]!, snapshots[index]!];
+    if (commit.atMs - Math.max(before.commit.atMs, stable.fromMs) < NOTICE_MS) return;
+    const served = before.suspects.filter((one) => one.isListed && isLastResort(one, before));
+    const returned = served.find(({ path }) => healthy.some((one) => one.path === path));
+    // The leader cannot tell a recovery from the end of the suspect timeout, if they coincide.
+    if (returned === undefined || this.#mayHaveExpired(returned, snapshots[index]!)) return;
+    this.#count('suspects: recovery');
+    for (const later of snapshots.slice(index)) {
+      const afterMs = later.commit.atMs - commit.atMs;
+      const early = served.find(
+        (one) => find(later, one)?.isListed === false && slowest(afterMs) < one.timeoutMs,
+      );
+      if (early === undefined) continue;
+      const time = `${Math.round(afterMs)} ms after ${returned.path} registered again`;
+      this.#problem(`M4: ${keyOf(early)} left the list ${time}`);
+      return;
+    }
+  }
+
+  #mayHaveExpired({ began }: SeenSuspect, { commit, suspectTimeoutMs }: Snapshot): boolean {
+    const ageMs = Math.max(commit.time - began.time, slowest(commit.atMs - began.atMs));
+    return ageMs + SLACK_MS >= suspectTimeoutMs;
+  }
+}
+
+const holdMs = ({ timeoutMs }: SeenSuspect): number => slowest(timeoutMs) + SLACK_MS;
+
+const listingMs = (_: SeenSuspect, { commit: { body } }: Snapshot): number =>
+  body?.kind === 'setOverride' || body?.kind === 'expireOverride' ? SLOW_SLACK_MS : SLACK_MS;
+
+/** Under a split, only the healthy instances of the suspect's own side count against it. */
+const BESIDE_HEALTHY: Limit = {
+  rule: 'M2',
+  text: 'was listed beside a healthy instance',
+  holds: (suspect, snapshot) => {
+    const own = onSide(snapshot, suspect.side);
+    const isProtected = isBelowThreshold(snapshot) || isBelowThreshold(own);
+    return suspect.isListed && own.healthy.length > 0 && !isProtected;
+  },
+  allowedMs: holdMs,
+};
+
+const LAST_RESORT: Limit = {
+  rule: 'M3',
+  text: 'was not listed as a last resort',
+  holds: (suspect, snapshot) => !suspect.isListed && isLastResort(suspect, snapshot),
+  allowedMs: listingMs,
+};
+
+const BELOW_THRESHOLD: Limit = {
+  rule: 'M3',
+  text: 'was not listed below the protection threshold',
+  holds: ({ isListed, isUp, side }, snapshot) =>
+    !isListed && isUp && side === undefined && isBelowThreshold(snapshot),
+  allowedMs: listingMs,
+};
+
+const TOO_FEW: Limit = {
+  rule: 'M3',
+  text: `was listed after fewer than ${BURST_MIN} timeouts`,
+  holds: (suspect, snapshot) => {
+    const isUnprotected = snapshot.healthy.length === 0 && snapshot.minimumHealthy === 0;
+    return suspect.isListed && isUnprotected && !isInBurst(suspect, snapshot);
+  },
+  allowedMs: holdMs,
+};
+
+function isLastResort(suspect: SeenSuspect, snapshot: Snapshot): boolean {
+  const isCandidate = suspect.isUp && suspect.side === undefined;
+  return isCandidate && snapshot.healthy.length === 0 && isInBurst(suspect, snapshot);
+}
+
+/** Whether some window, by the leaders' timestamps, holds its timeout and enough others. */
+function isInBurst({ began }: SeenSuspect, { suspects }: Snapshot): boolean {
+  const times = suspects.map((suspect) => suspect.began.time);
+  return times.some((from) => {
+    const within = times.filter((time) => time >= from && time <= from + BURST_WINDOW_MS);
+    return within.length >= BURST_MIN && within.includes(began.time);
+  });
+}
+
+function isBelowThreshold({ healthy, suspects, minimumHealthy }: Snapshot): boolean {
+  const total = healthy.length + suspects.filter(({ isUp }) => isUp).length;
+  return 100 * healthy.length < minimumHealthy * total;
+}
+
+function onSide(snapshot: Snapshot, side: string | undefined): Snapshot {
+  const healthy = snapshot.healthy.filter((one) => one.side === side);
+  return { ...snapshot, healthy, suspects: snapshot.suspects.filter((one) => one.side === side) };
+}
+
+function find({ suspects }: Pick<Snapshot, 'suspects'>, suspect: SeenSuspect) {
+  return suspects.find((one) => keyOf(one) === keyOf(suspect));
+}
+
+function keyOf({ path, began }: SeenSuspect): string {
+  return `${path} (timed out at ${began.revision})`;
+}
+
+function addressOf(data: Uint8Array): string | undefined {
+  const place = decodePlace(data);
+  return place && `${place.address}:${place.port}`;
+}
+
+/** The longest that a duration can be on another clock. */
+function slowest(ms: number): number {
+  return ms * (1 + RATE_ERROR);
+}

@@ -1,0 +1,128 @@
+/**
+ * Services whose instances are cut off from the cluster together, so that suspects are listed, held
+ * and ended (M1 to M5). Each program is one service. Faults alone hardly ever cause this: every new
+ * leader restarts the session timers.
+ */
+import { faultsTo } from '../../../../src/api/attach.js';
+import { converse } from '../../../../src/api/conversation.js';
+import { SUSPECT_TIMEOUT } from '../../../../src/codec/balancing-fields.js';
+import { encodeSettings } from '../../../../src/codec/settings.js';
+import { isRollcallError } from '../../../../src/types/errors.js';
+import { timeOf } from '../../clock.js';
+import type { Fleet, SimCluster, SimProgram } from '../../parts.js';
+import type { Life, SimMember } from '../../sim-member.js';
+import type { SeededRandom } from '../../world.js';
+import { FAULTS } from '../net/door.js';
+import { KeptServer, type MemberCall, OWN_CALLER, type ServerTerms } from './server.js';
+
+const TTL_MS = 2_000;
+/** The faults last 6 s, and a stable leader follows for as long. */
+const CALM_FROM_MS = 6_500;
+/** Until every instance has timed out, and the leader has evaluated that. */
+const OUTAGE_MS = TTL_MS + 1_100;
+/** Instances start, and so send heartbeats and return, up to this far apart. */
+const STAGGER_MS = 500;
+const SETTINGS_RETRY_MS = 400;
+
+/** Calls a random member from within its process, as its own prober does. */
+type CallMember = (random: SeededRandom, call: MemberCall) => void;
+
+export function createOutageFleet(cluster: SimCluster): Fleet {
+  const { world } = cluster;
+  const lives = new Map<SimMember, Life>();
+  const visit = (sim: SimMember): void => sim.onDoors((life) => void lives.set(sim, life));
+  cluster.members.forEach(visit);
+  cluster.onReplaced(() => cluster.members.forEach(visit));
+  cluster.onAdded(visit);
+  const clock = { nowMs: () => world.nowMs(), wallMs: () => world.wallMs(), rate: 1 };
+  const callMember: CallMember = (random, call) => {
+    const life = lives.get(random.pick(cluster.members));
+    life?.process.run(() => {
+      const ports = timeOf(life.process, clock);
+      call({ service: life.member, ports, fault: faultsTo(FAULTS) }, life).catch((error) => {
+        if (!isRollcallError(error)) throw error;
+      });
+    });
+  };
+  let services = 0;
+  return {
+    name: 'outages',
+    paths: [],
+    checks: [],
+    create: (name, random) => new Service({ cluster, name, random, callMember }, services++),
+  };
+}
+
+interface Parts {
+  readonly cluster: SimCluster;
+  readonly name: string;
+  readonly random: SeededRandom;
+  readonly callMember: CallMember;
+}
+
+class Service implements SimProgram {
+  readonly name: string;
+  readonly isGone = false;
+  readonly #parts: Parts;
+  readonly #servers: readonly KeptServer[];
+
+  constructor(parts: Parts, index: number) {
+    const { cluster, name, random, callMember } = parts;
+    this.name = name;
+    this.#parts = parts;
+    const size = random.pick([2, 3, 3, 3, 4]);
+    const cutOff = random.pick([size, size, size, size - 1]);
+    const isProbed = random.below(4) === 0;
+    const isCalm = !isProbed && random.below(3) > 0;
+    const afterMs = isCalm ? CALM_FROM_MS + random.below(500) : 1_000 + random.below(5_000);
+    const fromMs = cluster.world.nowMs() + afterMs;
+    this.#servers = Array.from({ length: size }, (_, i) => {
+      const untilMs = fromMs + random.pick([OUTAGE_MS, Number.POSITIVE_INFINITY]);
+      const isCutOff = () =>
+        i < cutOff && cluster.world.nowMs() >= fromMs && cluster.world.nowMs() < untilMs;
+      const terms: ServerTerms = {
+        service: name,
+        address: `10.1.${index}.${i + 1}`,
+        ttlMs: TTL_MS,
+        isSteady: true,
+        isCutOff,
+        ...(isProbed && { probe: (call: MemberCall) => callMember(random, call) }),
+      };
+      return new KeptServer(cluster, `${name}-${i}`, random, terms);
+    });
+  }
+
+  start(): void {
+    const { cluster, random } = this.#parts;
+    for (const server of this.#servers)
+      cluster.world.schedule(random.below(STAGGER_MS), () => server.start());
+    this.#configure();
+  }
+
+  die(): void {
+    for (const server of this.#servers) server.die();
+  }
+
+  drain(): void {}
+
+  problems(): readonly string[] {
+    return [];
+  }
+
+  /** Writes the service's settings, and retries until a member confirms them. */
+  #configure(): void {
+    const { cluster, random, callMember } = this.#parts;
+    const minimumHealthy = random.pick([0, 0, 0, 60]);
+    const fields = { [SUSPECT_TIMEOUT]: `${random.pick([1_000, 4_000, 300_000, 300_000])}` };
+    const data = encodeSettings({ policy: '', minimumHealthy, fields });
+    const settings = { service: this.name, data, version: -1, who: '', why: '' };
+    const stop = cluster.world.every(SETTINGS_RETRY_MS, () =>
+      callMember(random, async (context) => {
+        await converse(context, OWN_CALLER, (talk) =>
+          talk.change({ kind: 'setSettings', ...settings }, 0),
+        );
+        stop();
+      }),
+    );
+  }
+}
