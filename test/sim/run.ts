@@ -45,6 +45,8 @@ const LED_WITHIN_MS = 6_000;
 /** The dead one is silent for long enough, its successor learns, and takes its place. */
 const JOINED_WITHIN_MS = 10_000;
 const CALM_MS = 1_500;
+/** Until the suspects that were held after an outage must be unlisted. */
+const HOLDS_MS = 2_000;
 const STANDSTILLS_MS = 12_000;
 /** Where there was a cluster, there is none for so long at most; and its successor's members start so far apart. */
 const GONE_MS_MAX = 4_000;
@@ -109,7 +111,7 @@ class Simulation {
     await this.#pass(this.#options.healedMs);
     const programs = this.#populations.flatMap((population) => population.programs);
     for (const program of programs) program.drain();
-    await this.#pass(CALM_MS);
+    await this.#pass(CALM_MS + (this.#swarm.clients.has('outages') ? HOLDS_MS : 0));
     // What is on its way to a member arrives.
     for (let i = 0; i < 40 && !this.#cluster.isLevel; i++) await this.#pass(20);
     this.#judge(healedAtMs);

@@ -64,20 +64,23 @@ class Service implements SimProgram {
   readonly name: string;
   readonly isGone = false;
   readonly #parts: Parts;
+  /** Its outage begins after the faults. Otherwise its suspects are to expire under a new leader. */
+  readonly #isCalm: boolean;
   readonly #servers: readonly KeptServer[];
 
   constructor(parts: Parts, index: number) {
     const { cluster, name, random, callMember } = parts;
     this.name = name;
     this.#parts = parts;
-    const size = random.pick([2, 3, 3, 3, 4]);
+    const size = random.pick([2, 2, 3, 3, 3, 4]);
     const cutOff = random.pick([size, size, size, size - 1]);
     const isProbed = random.below(4) === 0;
-    const isCalm = !isProbed && random.below(3) > 0;
-    const afterMs = isCalm ? CALM_FROM_MS + random.below(500) : 1_000 + random.below(5_000);
+    this.#isCalm = !isProbed && random.below(3) > 0;
+    const afterMs = this.#isCalm ? CALM_FROM_MS + random.below(500) : 1_000 + random.below(5_000);
     const fromMs = cluster.world.nowMs() + afterMs;
+    const returning = random.pick([0, 0, 1, size - 1, size]);
     this.#servers = Array.from({ length: size }, (_, i) => {
-      const untilMs = fromMs + random.pick([OUTAGE_MS, Number.POSITIVE_INFINITY]);
+      const untilMs = i < returning ? fromMs + OUTAGE_MS : Number.POSITIVE_INFINITY;
       const isCutOff = () =>
         i < cutOff && cluster.world.nowMs() >= fromMs && cluster.world.nowMs() < untilMs;
       const terms: ServerTerms = {
@@ -113,7 +116,9 @@ class Service implements SimProgram {
   #configure(): void {
     const { cluster, random, callMember } = this.#parts;
     const minimumHealthy = random.pick([0, 0, 0, 60]);
-    const fields = { [SUSPECT_TIMEOUT]: `${random.pick([1_000, 4_000, 300_000, 300_000])}` };
+    const fields = {
+      [SUSPECT_TIMEOUT]: `${random.pick(this.#isCalm ? [1_000, 300_000, 300_000] : [4_000, 6_000])}`,
+    };
     const data = encodeSettings({ policy: '', minimumHealthy, fields });
     const settings = { service: this.name, data, version: -1, who: '', why: '' };
     const stop = cluster.world.every(SETTINGS_RETRY_MS, () =>

@@ -127,10 +127,13 @@ export class KeptServer implements SimProgram {
     const { service, ttlMs, probe } = this.#terms;
     const { history, world } = this.#cluster;
     const sentMs = world.nowMs();
+    const path = instancePath(service, this.name);
     probe?.(async (context, { member }) => {
+      // A member probes only registered instances. Otherwise it would renew an unrecorded session.
+      if (member.core.tree.get(path) === undefined) return;
       const named = { service, id: this.name };
       await new KeptRegistrations(context).reportTimeout(named, OWN_CALLER, ttlMs);
-      const node = member.core.tree.get(instancePath(service, this.name));
+      const node = member.core.tree.get(path);
       if (node !== undefined) this.#heard(node.stat.incarnation, sentMs, history);
     });
   }
