@@ -58,6 +58,8 @@ function create(body: Create, work: Work): Created | Refused {
 
 /** Any create replaces a suspect whose session timed out. A restored one needs an ephemeral node. */
 function replacesSuspect({ nodeKind }: Create, held: TreeNode, work: Work): boolean {
+  // An earlier operation of the same transaction has replaced it already.
+  if (held.stat.createRevision === work.at.revision) return false;
   if (work.suspects.get(held.path)?.source === 'session') return true;
   const isRestored = decodeInstance(held)?.restored === true;
   return isRestored && nodeKind === 'ephemeral' && work.at.session !== 0;
