@@ -37,6 +37,8 @@ let members: Listeners[];
 let client: Client;
 let closeCluster: () => Promise<void>;
 let addresses = 0;
+/** They run until the end: killing many at once would suspend the graces of other scenarios (G3). */
+const programs: Program[] = [];
 
 beforeAll(async () => {
   const adapters = { consul: true, eureka: true, dns: true, zookeeper: true };
@@ -56,6 +58,8 @@ beforeAll(async () => {
 });
 
 afterAll(async () => {
+  for (const program of programs) program.kill('SIGKILL');
+  await Promise.all(programs.map(({ ended }) => ended));
   await client?.close();
   await closeCluster();
 });
@@ -97,10 +101,7 @@ class Scenario {
       graceMs: GRACE_MS,
     };
     const program = new Program(spawn(process.execPath, [FLEET, JSON.stringify(plan)]));
-    this.#context.onTestFinished(async () => {
-      program.kill('SIGKILL');
-      await program.ended;
-    });
+    programs.push(program);
     const ready = await firstLine(program);
     const host = { program, instances: ready.instances as Host['instances'] };
     for (const instance of host.instances)

@@ -188,8 +188,13 @@ const serverSentEvents: Reader = {
   },
 };
 
+const EDNS = { type: 'OPT', name: '.', udpPayloadSize: 4_096 };
+
 async function resolve<Answer>(dns: string, name: string, type: 'A' | 'SRV'): Promise<Answer[]> {
-  const { rcode, answers, flag_tc } = (await askAt(dns)(`${name}.rollcall.internal`, type)) as {
+  const { rcode, answers, flag_tc } = (await askAt(dns, [EDNS])(
+    `${name}.rollcall.internal`,
+    type,
+  )) as {
     rcode: string;
     answers?: unknown;
     flag_tc?: boolean;

@@ -9,11 +9,12 @@ export const question = (name: string, type: RecordType): Packet => ({
   questions: [{ name, type }],
 });
 
-export function askAt(address: string) {
+/** `additionals` go into every query, such as the OPT record of EDNS. */
+export function askAt(address: string, additionals: readonly object[] = []) {
   const port = Number(address.split(':')[1]);
   return async (name: string, type: RecordType): Promise<Packet & { readonly rcode: string }> => {
     const socket = createSocket('udp4');
-    socket.send(encode(question(name, type)), port, '127.0.0.1');
+    socket.send(encode({ ...question(name, type), additionals } as Packet), port, '127.0.0.1');
     const [message] = (await once(socket, 'message')) as [Buffer];
     socket.close();
     return decode(message) as never;
