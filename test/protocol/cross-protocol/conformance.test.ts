@@ -141,7 +141,9 @@ async function openStreams(at: Listeners, situations: readonly Situation[]): Pro
     await Promise.all(situations.map((situation) => open(reader, situation)));
 }
 
-type Arrange = (situations: readonly Situation[]) => Promise<Listeners>;
+type Arrange = (
+  situations: readonly Situation[],
+) => Promise<{ at: Listeners; time: FastForwardClock }>;
 
 const CLUSTERS: Readonly<Record<NonNullable<Situation['cluster']> | 'normal', Arrange>> = {
   async normal(situations) {
@@ -151,7 +153,7 @@ const CLUSTERS: Readonly<Record<NonNullable<Situation['cluster']> | 'normal', Ar
     await applyAll(at, situations);
     // A suspect may stay listed for a second timeout.
     await time.advance(2 * SILENT_TTL_MS + 1_000);
-    return at;
+    return { at, time };
   },
   async leaderless(situations) {
     const { at, time, members, service } = await startCluster('leaderless', 2);
@@ -163,7 +165,7 @@ const CLUSTERS: Readonly<Record<NonNullable<Situation['cluster']> | 'normal', Ar
     await time.advanceUntil(members[1]!.close());
     while (service.status().hasQuorum) await time.advance(100);
     await time.advance(5_000);
-    return at;
+    return { at, time };
   },
   async restored(situations) {
     const original = await startCluster('original');
@@ -176,7 +178,7 @@ const CLUSTERS: Readonly<Record<NonNullable<Situation['cluster']> | 'normal', Ar
     await openStreams(at, situations);
     await applyAll(at, situations);
     await time.advance(1_000);
-    return at;
+    return { at, time };
   },
 };
 
@@ -226,8 +228,9 @@ async function runUrl(at: Listeners, service: string): Promise<string | undefine
 describe.each(Object.entries(CLUSTERS))('%s cluster', (kind, arrange) => {
   const situations = SITUATIONS.filter(({ cluster = 'normal' }) => cluster === kind);
   let at: Listeners;
+  let time: FastForwardClock;
   beforeAll(async () => {
-    at = await arrange(situations);
+    ({ at, time } = await arrange(situations));
   });
   afterAll(cleanUp);
 
@@ -235,7 +238,8 @@ describe.each(Object.entries(CLUSTERS))('%s cluster', (kind, arrange) => {
     for (const reader of READERS) {
       test(reader.name, async ({ onTestFinished }) => {
         const opening = reader.open(at, serviceOf(situation));
-        if (reader.needsLeader && kind === 'leaderless') return expect(opening).rejects.toThrow();
+        if (reader.needsLeader && kind === 'leaderless')
+          return expect(time.advanceUntil(Promise.resolve(opening))).rejects.toThrow();
         const view = await opening;
         onTestFinished(async () => void (await view.close?.()));
         await expectCell(view, situation, reader);
