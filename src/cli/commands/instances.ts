@@ -1,6 +1,7 @@
 /** `rollcall instances SERVICE`: who is here, in the order of joining. */
 
 import type { Client, Instance } from '../../client/index.js';
+import { route } from '../../roll/routing.js';
 import { isOfNew, splitOf } from '../../roll/split.js';
 import type { Split } from '../../types/split.js';
 import { place, shownState } from '../../words/names.js';
@@ -41,9 +42,17 @@ const LISTING: Listing<Instance> = {
   name: ({ id }) => id,
 };
 
-/** While two versions share the users: how many of them each has. */
-export function withSides(split: Split): Listing<Instance> {
-  const { weight } = split;
+/** The percentage of the users that the new version has now: a lone version serves all of them. */
+function effectiveShare(split: Split, instances: readonly Instance[]): number {
+  const { endpoints, sides } = route(instances, split);
+  const [first] = endpoints;
+  if (sides !== undefined || first === undefined) return split.weight;
+  return isOfNew(first, split) ? 100 : 0;
+}
+
+/** Adds the column USERS, with the share that each version has under the split. */
+export function withSides(split: Split, instances: readonly Instance[]): Listing<Instance> {
+  const weight = effectiveShare(split, instances);
   const value = (row: Instance): string =>
     isOfNew(row, split)
       ? `${nameOf(split)}: ${weight} %`
@@ -81,7 +90,7 @@ export async function listInstances(
   ]);
   if (instances.length + suspects.length === 0) await hintService(client, service);
   const split = splitOf(settings);
-  await printRows(instances, output, split === undefined ? LISTING : withSides(split));
+  await printRows(instances, output, split === undefined ? LISTING : withSides(split, instances));
   const unserved = suspects.filter(({ served }) => !served);
   if (unserved.length === 0) return;
   const why = `rollcall why ${service}/${unserved[0]!.instance.id}`;

@@ -163,8 +163,10 @@ test('a side whose instances all have weight 0 is not described as getting a sha
 });
 
 test('the list of instances says who has which users', () => {
-  const { columns, row } = withSides({ tag: 'version', value: '8', weight: 0.07, seed: 's' });
-  const shown = served({ 7: 1, 8: 1 }).instances.map((one) => [
+  const { instances } = served({ 7: 1, 8: 1 });
+  const split = { tag: 'version', value: '8', weight: 0.07, seed: 's' };
+  const { columns, row } = withSides(split, instances);
+  const shown = instances.map((one) => [
     columns.at(-1)!.value(one),
     (row(one) as { side: string }).side,
   ]);
@@ -181,6 +183,19 @@ test('the list of instances says who has which users', () => {
     ]
   `);
 });
+
+test.for([
+  { version: 7, weight: 100, shown: 'others together: 100 %' },
+  { version: 7, weight: 50, shown: 'others together: 100 %' },
+  { version: 8, weight: 0, shown: 'version=8: 100 %' },
+])(
+  'the list of instances gives all users to a lone version $version under a split at $weight',
+  ({ version, weight, shown }) => {
+    const { instances } = served({ [version]: 1 });
+    const { columns } = withSides({ tag: 'version', value: '8', weight, seed: 's' }, instances);
+    expect(instances.map((one) => columns.at(-1)!.value(one))).toEqual([shown]);
+  },
+);
 
 test('a member that hangs does not hold up the list of instances: only one is asked', async () => {
   // Without `admin.service`, which waits for the subscribers of each member.
