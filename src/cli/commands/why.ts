@@ -69,7 +69,8 @@ async function runAbsent(client: Client, service: string, output: Output): Promi
     client.instances(service),
     client.admin.departures(service),
   ]);
-  const roll = { service, here: new Set(instances.map(({ id }) => id)), departures };
+  const suspects = instances.filter(({ suspect }) => suspect).length;
+  const roll = { service, here: new Set(instances.map(({ id }) => id)), suspects, departures };
   const isEmpty = instances.length + departures.length === 0;
   if (isEmpty && !(await client.admin.service(service)).exists)
     throw await noSuchService(client, service);
@@ -212,13 +213,21 @@ function departure(last: DepartureView, facts: WhyFacts, now: number): string[] 
     `${verb} ${when}: ${describeReason(last)}.`,
     ...(current === undefined
       ? [was, ...describeSuspicion(facts, now)]
-      : [comeback(last, current, now)]),
+      : [isRelisted(facts) ? RELISTED : comeback(last, current, now)]),
     ...(refusals.length === 0
       ? []
       : [`Before that, members refused a caller from its address: ${refusals.join('; ')}.`]),
     ...(lostTokens.length === 0 ? [] : [describeLostTokens(lostTokens)]),
     ...(advice === undefined ? [] : [`Advice: ${advice}.`]),
   ];
+}
+
+const RELISTED = 'The cluster put it back on the list: its server has not registered again.';
+
+/** Whether its node was created after it timed out: by the leader, not by a registration. */
+function isRelisted({ current, suspect }: WhyFacts): boolean {
+  if (current === undefined || suspect === undefined) return false;
+  return current.joinedTime >= suspect.remembered.timedOutAt;
 }
 
 function comeback(last: DepartureView, current: CurrentInstance, now: number): string {
@@ -270,6 +279,8 @@ interface Roll {
   readonly service: string;
   /** Ids on the roll. */
   readonly here: ReadonlySet<string>;
+  /** How many of those are suspects; default 0. */
+  readonly suspects?: number;
   /** Oldest first. */
   readonly departures: readonly DepartureView[];
 }
@@ -286,11 +297,13 @@ function absentFrom({ here, departures }: Roll): DepartureView[] {
 }
 
 export function describeAbsent(roll: Roll, now: number): string[] {
-  const { service, here } = roll;
+  const { service, here, suspects = 0 } = roll;
   const absent = absentFrom(roll);
   const verb = here.size === 1 ? 'is' : 'are';
-  const present = `${count(here.size, 'instance')} of ${service} ${verb} registered`;
+  const ofThem = suspects === 0 ? '' : `, ${suspects} of them only as SUSPECT`;
+  const present = `${count(here.size, 'instance')} of ${service} ${verb} registered${ofThem}`;
   if (absent.length === 0) {
+    if (suspects > 0) return [`${present}; see \`rollcall instances ${service}\`.`];
     const left =
       roll.departures.length === 0 ? 'no instance has left lately' : 'whoever left is back';
     return [`${present}; ${left}.`];

@@ -93,6 +93,14 @@ describe('with suspects beside a healthy instance', () => {
     for (let i = 0; i < 8; i++) expect(await rollcall('url web')).toBe(healthy);
   });
 
+  it('why does not say that a suspect came back when it is listed again', async () => {
+    await rollcall('services set web --minimum-healthy 50');
+    await harness.advanceUntil(async () => (await suspects()).every(({ served }) => served));
+    const explanation = await rollcall('why web/a');
+    expect(explanation).toContain('its server has not registered again');
+    expect(explanation).not.toContain('came back');
+  });
+
   it('--suspect-timeout 0 ends them, and is shown with the settings', async () => {
     const changed = await rollcall('services set web --suspect-timeout 0');
     expect(changed).toContain('suspect timeout: 5m (default) -> off');
@@ -108,6 +116,12 @@ describe('with only suspects', () => {
     const text = await rollcall('why web/a');
     expect(text).toContain('served, because web has no healthy instance');
     expect(text).not.toContain('leaves the roll');
+  });
+
+  it('why of the service says that its instances are suspects', async () => {
+    const explanation = await rollcall('why web');
+    expect(explanation).toContain('3 of them only as SUSPECT');
+    expect(explanation).not.toContain('is back');
   });
 
   it('why does not report the placeholder session after a suspect has been unlisted', async () => {
