@@ -55,7 +55,10 @@ export function addDeregister(program: Command): void {
     .quickAction(async (client, target: Target, options: DeregisterOptions) => {
       if (options.suspects && !('id' in target)) return runSuspects(client, target, options);
       if (!options.suspects && 'id' in target) return runOne(client, target, options);
-      const wrong = options.suspects ? 'suspects of one instance' : 'a service has many instances';
+      const wrong =
+        'id' in target
+          ? `--suspects takes a service, not the instance ${describeInstanceName(target)}`
+          : `${target.service} is a service, not an instance`;
       throw new UsageError(wrong, 'name SERVICE/ID, or SERVICE with --suspects');
     })
     .examples([
