@@ -55,10 +55,11 @@ export function applyReportTimeout(body: ReportTimeout, work: Work): Done | Refu
   if (work.session === undefined || node.owner !== work.session.id) return refused('DENIED', path);
   const spec = decodeSpec(body.service, body.id, node.data);
   if (spec?.state !== 'UP' || spec.suspect === true) return DONE;
-  const data =
-    beginSuspect(node, { source: 'probe', timeoutMs: body.timeoutMs }, work) ??
-    suspectData(node.data, { state: 'DOWN' });
-  if (data !== undefined) work.setData(node, data, 'loss');
+  // Unlisting writes this data, so it must fit before the instance becomes a suspect.
+  const down = suspectData(node.data, { state: 'DOWN' });
+  if (down === undefined) return DONE;
+  const listed = beginSuspect(node, { source: 'probe', timeoutMs: body.timeoutMs }, work);
+  work.setData(node, listed ?? down, 'loss');
   return DONE;
 }
 

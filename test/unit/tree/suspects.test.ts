@@ -6,6 +6,7 @@ import { type ApplyResult, Tree } from '../../../src/tree/tree.js';
 import type { CommandBody, ExpireSession, UpdateSuspect } from '../../../src/types/command.js';
 import { visibleEventType } from '../../../src/types/event.js';
 import { asTerm, type SessionId } from '../../../src/types/ids.js';
+import { NODE_DATA_BYTES_MAX } from '../../../src/types/limits.js';
 import { rootOf } from '../../../src/types/namespace.js';
 import { spec } from '../../support/instance.js';
 import {
@@ -151,6 +152,17 @@ it('refuses writes to a listed suspect, which would make it look healthy', () =>
   const answers = [set, updated, transact].map((body) => driver.answer(body));
   expect(answers).toEqual(['DENIED', 'DENIED', 'DENIED']);
   expect(instanceOf(driver).suspect).toBe(true);
+});
+
+it('a probe timeout makes no suspect of an instance that is too large to be marked DOWN', () => {
+  const { driver, own } = registered();
+  const json = { address: '10.0.0.1', port: 1, state: 'UP', enabled: false, suspect: 'no-mark' };
+  const padding = NODE_DATA_BYTES_MAX - JSON.stringify({ ...json, pad: '' }).length;
+  const data = bytes(JSON.stringify({ ...json, pad: 'x'.repeat(padding) }));
+  expect(driver.answer({ kind: 'set', path: A, data, version: -1 }, own)).toBe('set');
+  driver.ask(REPORT, own);
+  for (const _ of suspectsOf(driver)) update(driver, 'unlist');
+  expect(suspectsOf(driver)).toEqual([]);
 });
 
 describe('updateSuspect', () => {
