@@ -212,9 +212,11 @@ export class SessionTable {
     return this.#byId.values();
   }
 
+  /** The placeholder session of a suspect that timed out has no client, and is not counted. */
   countIn(namespace: string): number {
     let count = 0;
-    for (const session of this.#byId.values()) if (session.namespace === namespace) count++;
+    for (const session of this.#byId.values())
+      if (session.namespace === namespace && session.keeping !== 'loss') count++;
     return count;
   }
 

@@ -165,6 +165,19 @@ it('a probe timeout makes no suspect of an instance that is too large to be mark
   expect(suspectsOf(driver)).toEqual([]);
 });
 
+it('a listed suspect does not keep its namespace from being removed', () => {
+  const driver = new Driver();
+  driver.ask({ kind: 'createNamespace', name: 'staging', ...BY });
+  timedOut('listed', registered(driver, { namespace: 'staging' }));
+  const removal = { kind: 'removeNamespace', name: 'staging', recursive: true, ...BY } as const;
+  expect(driver.answer(removal)).toBe('done');
+  expect(reloaded(driver.tree).digest()).toBe(driver.tree.digest());
+  // The leader ends the empty placeholder session.
+  for (const { session } of [...driver.tree.keepers()]) expire(driver, session, 'none');
+  driver.tree.checkTree();
+  expect([driver.tree.sessionCount, driver.tree.members.hasSuspects]).toEqual([0, false]);
+});
+
 describe('updateSuspect', () => {
   it('lists, unlists and ends a suspect', () => {
     const { driver } = timedOut('unlisted');
