@@ -73,9 +73,9 @@ function inBursts<S extends Suspect>(suspects: readonly S[]): ReadonlySet<S> {
   const sorted = [...suspects].sort((a, b) => a.timedOutAt - b.timedOutAt);
   const found = new Set<S>();
   for (let end = SUSPECT_BURST_MIN; end <= sorted.length; end++) {
-    const group = sorted.slice(end - SUSPECT_BURST_MIN, end);
-    if (group.at(-1)!.timedOutAt - group[0]!.timedOutAt > SUSPECT_BURST_WINDOW_MS) continue;
-    for (const suspect of group) found.add(suspect);
+    const start = end - SUSPECT_BURST_MIN;
+    if (sorted[end - 1]!.timedOutAt - sorted[start]!.timedOutAt > SUSPECT_BURST_WINDOW_MS) continue;
+    for (let i = start; i < end; i++) found.add(sorted[i]!);
   }
   return found;
 }

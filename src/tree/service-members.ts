@@ -42,6 +42,7 @@ export class ServiceMembers {
   readonly #state: TreeState;
   /** Saves parsing a node's JSON again while the node is unchanged. */
   readonly #decoded = new WeakMap<NodeRecord, { revision: number; member?: ServiceMember }>();
+  readonly #addresses = new WeakMap<NodeRecord, { revision: number; key: string }>();
 
   constructor(state: TreeState) {
     this.#state = state;
@@ -78,7 +79,8 @@ export class ServiceMembers {
       const node = nodes.get(path);
       const isListed =
         node !== undefined && (source === 'session' || this.#memberAt(node)?.suspect === true);
-      return { ...this.#overridden(path, reportedBy(row)), path, row, timedOutAt: time, isListed };
+      const { state, tags } = this.#overridden(path, reportedBy(row));
+      return { state, tags, path, row, timedOutAt: time, isListed };
     });
   }
 
@@ -108,11 +110,20 @@ export class ServiceMembers {
         if (numberOf(node, 'modifyTime') <= time || suspects.get(node.path) !== undefined) continue;
         const { owner, createRevision, incarnation } = node.stat;
         const claimRevision = createRevision > incarnation ? createRevision : incarnation;
-        const key = addressKey(node);
+        const key = this.#addressOf(node);
         if (!claims.has(key)) claims.set(key, []);
         claims.get(key)!.push({ owner, claimRevision });
       }
     return claims;
+  }
+
+  #addressOf(node: NodeRecord): string {
+    const revision = numberOf(node, 'modifyRevision');
+    const known = this.#addresses.get(node);
+    if (known?.revision === revision) return known.key;
+    const key = addressKey(node);
+    this.#addresses.set(node, { revision, key });
+    return key;
   }
 
   #memberAt(node: NodeRecord): ServiceMember | undefined {

@@ -94,6 +94,11 @@ export class SessionClocks {
     return countdown.deadline - this.#now <= countdown.timeoutMs / 2;
   }
 
+  /** Whether it is silent and its timeout is over, so that its expiry is about to be proposed. */
+  isOverdue(session: SessionId): boolean {
+    return this.isSilent(session) && this.#countdowns.get(session)!.deadline <= this.#now;
+  }
+
   get isGraceSuspended(): boolean {
     return this.#now < this.#graceSuspendedUntil;
   }

@@ -6,6 +6,9 @@
  * Instances that are cut off together time out, and come back, one after another. So that the list
  * does not shrink to one instance in between, a suspect can be *held*: it stays listed for at most
  * one of its own timeouts although the rule would not serve it.
+ *
+ * An evaluation reads all suspects of a service. To keep the event loop responsive in a mass
+ * timeout, a large service is evaluated less often, and many services take turns.
  */
 import { suspectTimeoutOf } from '../../codec/balancing-fields.js';
 import { decodeSettings } from '../../codec/settings.js';
@@ -25,8 +28,17 @@ import { parentPath } from '../../types/path.js';
 import { NO_SETTINGS } from '../../types/settings.js';
 import type { SessionClocks } from './countdowns.js';
 
-/** A service is evaluated at least this often: an override of an unlisted suspect has no event. */
+/** A service is evaluated without a change too: an override of an unlisted suspect has no event. */
 const EVALUATE_EVERY_MS = 1_000;
+/** Instances and suspects that are read in one tick, after which other services wait. */
+const READS_PER_TICK = 4_000;
+/** The fixed cost of evaluating a service, in such reads. */
+const READS_PER_SERVICE = 8;
+/** A result that took this many reads is used for `PAUSE_MS`, and a larger one in proportion. */
+const READS_PER_PAUSE = 2_000;
+const PAUSE_MS = 100;
+/** A service without a change waits this many of its pauses longer. */
+const IDLE_PAUSES = 10;
 /** An expiry that has made no suspect after this long never will: the session has survived. */
 const PROPOSAL_MS_MAX = 30_000;
 /**
@@ -37,7 +49,7 @@ const PROBE_REPORT_MS = 1_000;
 
 export interface SuspectMonitorDeps {
   readonly state: State;
-  readonly sessions: Pick<SessionClocks, 'now' | 'isSilent' | 'lastHeard'>;
+  readonly sessions: Pick<SessionClocks, 'now' | 'isSilent' | 'isOverdue' | 'lastHeard'>;
   /** The leader's clock: milliseconds since 1970. */
   stampMs(): number;
   propose(body: UpdateSuspect): void;
@@ -63,11 +75,17 @@ interface Timer {
   wasSelected: boolean;
   /** A proposal for it is not yet applied. */
   isPending: boolean;
+  /** Another instance has registered at its address and port. */
+  isReplaced: boolean;
 }
 
 interface Monitored {
   timers: ReadonlyMap<string, Timer>;
   dueAt: number;
+  /** It is not evaluated before this time, even if it is due. */
+  pausedUntil: number;
+  /** What the last evaluation has decided, and has not been proposed yet. */
+  planned: { readonly timer: Timer; readonly body: UpdateSuspect }[];
 }
 
 interface Service extends SuspectPolicy {
@@ -80,12 +98,16 @@ type Named = Suspect & { readonly path: string };
 
 export class SuspectMonitor {
   readonly #deps: SuspectMonitorDeps;
+  /** The least recently evaluated comes first. */
   readonly #services = new Map<string, Monitored>();
   /** Suspects of later revisions began under this leader. */
   readonly #firstRevision: number;
   /** Instances whose expiry was proposed with a hold, and when. */
   readonly #cutOff = new Map<string, number>();
-  #budget = 0;
+  /** Recent results of `#servedIfSilentExpire`, for large services. */
+  readonly #anticipated = new Map<string, { served: ReadonlySet<string>; until: number }>();
+  /** How many instances and suspects have been read. */
+  #reads = 0;
 
   constructor(deps: SuspectMonitorDeps) {
     this.#deps = deps;
@@ -100,9 +122,7 @@ export class SuspectMonitor {
     );
     const listed = new Set<SessionId>();
     for (const [path, expiring] of groupBy(owned, (instance) => parentPath(instance.path)!)) {
-      const service = this.#read(path);
-      if (service.suspectTimeoutMs === 0) continue;
-      const served = this.#anticipate(service, this.#isSilent).any;
+      const served = this.#servedIfSilentExpire(path);
       for (const instance of expiring) {
         this.#cutOff.delete(instance.path);
         if (!served.has(instance.path)) continue;
@@ -133,39 +153,75 @@ export class SuspectMonitor {
     const { members } = state.tree;
     for (const [path, proposedAt] of this.#cutOff)
       if (proposedAt < sessions.now - PROPOSAL_MS_MAX) this.#cutOff.delete(path);
+    for (const [path, { until }] of this.#anticipated)
+      if (until <= sessions.now) this.#anticipated.delete(path);
     if (!members.hasSuspects && this.#services.size === 0) return;
     const paths = new Set(members.servicesWithSuspects());
     for (const path of this.#services.keys()) if (!paths.has(path)) this.#services.delete(path);
-    this.#budget = EXPIRIES_PER_TICK_MAX;
-    const toList: SuspectInfo[] = [];
-    for (const path of paths) {
-      const monitored = this.#services.get(path) ?? { timers: new Map(), dueAt: 0 };
-      this.#services.set(path, monitored);
-      if (monitored.dueAt <= sessions.now) toList.push(...this.#evaluate(path, monitored));
-    }
-    for (const [root, suspects] of groupBy(toList, ({ path }) => rootAbove(path)))
+    for (const path of paths)
+      if (!this.#services.has(path))
+        this.#services.set(path, { timers: new Map(), dueAt: 0, pausedUntil: 0, planned: [] });
+    for (const [root, suspects] of groupBy(this.#evaluateDue(), ({ path }) => rootAbove(path)))
       this.#listUnlessReplaced(root, suspects);
+    this.#proposePlanned();
   }
 
-  /** Proposes to unlist and to end suspects. Returns those that begin to be served. */
+  /** The instances and suspects that are served once the silent instances have timed out. */
+  #servedIfSilentExpire(path: string): ReadonlySet<string> {
+    const { now } = this.#deps.sessions;
+    const recent = this.#anticipated.get(path);
+    if (recent !== undefined && recent.until > now) return recent.served;
+    const readsBefore = this.#reads;
+    const service = this.#read(path);
+    if (service.suspectTimeoutMs === 0) return new Set();
+    const served = this.#anticipate(service, this.#isSilent).any;
+    const pauseMs = this.#pauseSince(readsBefore);
+    if (pauseMs > 0) this.#anticipated.set(path, { served, until: now + pauseMs });
+    return served;
+  }
+
+  #pauseSince(readsBefore: number): number {
+    return Math.floor((this.#reads - readsBefore) / READS_PER_PAUSE) * PAUSE_MS;
+  }
+
+  /** Returns the suspects that begin to be served. */
+  #evaluateDue(): SuspectInfo[] {
+    const { now } = this.#deps.sessions;
+    const readsMax = this.#reads + READS_PER_TICK;
+    const toList: SuspectInfo[][] = [];
+    for (const [path, monitored] of [...this.#services]) {
+      if (this.#reads >= readsMax) break;
+      if (monitored.dueAt > now || monitored.pausedUntil > now) continue;
+      this.#services.delete(path);
+      this.#services.set(path, monitored);
+      toList.push(this.#evaluate(path, monitored));
+    }
+    return toList.flat();
+  }
+
+  /** Plans to unlist and to end suspects. Returns those that begin to be served. */
   #evaluate(path: string, monitored: Monitored): SuspectInfo[] {
     const { now } = this.#deps.sessions;
+    const readsBefore = this.#reads;
     const service = this.#read(path);
     const known = monitored.timers;
     monitored.timers = this.#updateTimers(service, known);
     const selected = pathsOf(selectSuspects(this.#instances(path), service.suspects, service));
     this.#releaseHolds(service, monitored.timers, selected);
-    monitored.dueAt = now + EVALUATE_EVERY_MS;
+    const pauseMs = this.#pauseSince(readsBefore);
+    monitored.pausedUntil = now + pauseMs;
+    monitored.dueAt = now + EVALUATE_EVERY_MS + IDLE_PAUSES * pauseMs;
+    monitored.planned = [];
     return service.suspects.filter((suspect) => {
       const timer = monitored.timers.get(suspect.path)!;
       const isNew = known.get(suspect.path) !== timer;
       const expiresAt = timer.timedOutAt + service.suspectTimeoutMs;
       timer.wasSelected = selected.has(suspect.path);
       const isServed = timer.wasSelected || timer.hold !== undefined;
-      monitored.dueAt = Math.min(monitored.dueAt, timer.hold === undefined ? expiresAt : now);
-      if (expiresAt <= now) this.#propose(suspect, 'end');
+      monitored.dueAt = Math.min(monitored.dueAt, expiresAt, nextReviewOf(timer.hold, service));
+      if (expiresAt <= now || timer.isReplaced) this.#plan(suspect, 'end');
       else if (isServed) return (!suspect.isListed || isNew) && !timer.isPending;
-      else if (suspect.isListed) this.#propose(suspect, 'unlist');
+      else if (suspect.isListed) this.#plan(suspect, 'unlist');
       return false;
     });
   }
@@ -200,7 +256,7 @@ export class SuspectMonitor {
     const reason = source === 'probe' && !isInherited ? 'probe' : 'cut';
     const isHeld = isListed && (isInherited || wasCutOff || source === 'probe');
     const hold = isHeld ? ({ reason, until: now + timeoutMs } as const) : undefined;
-    return { revision, timedOutAt, hold, wasSelected: false, isPending: false };
+    return { revision, timedOutAt, hold, wasSelected: false, isPending: false, isReplaced: false };
   }
 
   /** A hold ends with its time, or as soon as the staggered timeouts that it bridges are over. */
@@ -210,13 +266,23 @@ export class SuspectMonitor {
     selected: ReadonlySet<string>,
   ): void {
     const { sessions } = this.#deps;
+    const holding: [string, Timer][] = [];
+    let awaited: ReadonlySet<string> | undefined;
     for (const [path, timer] of timers) {
-      const isOver = timer.hold?.reason !== 'recovery' && selected.has(path);
-      if (isOver || (timer.hold?.until ?? 0) <= sessions.now) timer.hold = undefined;
+      if (timer.hold === undefined) continue;
+      const { reason, until } = timer.hold;
+      let isOver = reason !== 'recovery' && selected.has(path);
+      if (!isOver && until <= sessions.now) {
+        // The other sessions may have timed out too, with only their expiry still to be committed.
+        if (reason === 'cut') awaited ??= this.#anticipate(service, this.#isOverdue).any;
+        isOver = reason !== 'cut' || !awaited!.has(path);
+      }
+      if (isOver) timer.hold = undefined;
+      else holding.push([path, timer]);
     }
-    const held = groupBy(timers, ([, { hold }]) => hold?.reason);
+    const held = groupBy(holding, ([, { hold }]) => hold!.reason);
     const cut = held.get('cut') ?? [];
-    if (cut.length > 0) {
+    if (cut.length > 0 && service.split !== undefined) {
       const { whole } = this.#anticipate(service, this.#isSilent);
       const sideIsGone = this.#anticipate({ ...service, minimumHealthy: 0 }, () => false).any;
       for (const [path, timer] of cut)
@@ -238,6 +304,8 @@ export class SuspectMonitor {
 
   readonly #isSilent = ({ owner }: ServiceMember): boolean => this.#deps.sessions.isSilent(owner);
 
+  readonly #isOverdue = ({ owner }: ServiceMember): boolean => this.#deps.sessions.isOverdue(owner);
+
   /**
    * Applies the rule as if the silent instances had timed out already. `whole` is its result for
    * the service. `any` adds its result for each side of a split, because a side must not shrink to
@@ -250,7 +318,8 @@ export class SuspectMonitor {
     const suspects: Named[] = [...service.suspects];
     for (const instance of this.#instances(service.path)) {
       if (instance.suspect === true) continue;
-      if (isSilent(instance)) suspects.push({ ...instance, timedOutAt });
+      const { path, state, tags } = instance;
+      if (isSilent(instance)) suspects.push({ path, state, tags, timedOutAt });
       else heard.push(instance);
       // The common case, decided without reading the whole service.
       const isDecided = split === undefined && service.minimumHealthy === 0;
@@ -281,45 +350,73 @@ export class SuspectMonitor {
     const claims = state.tree.members.claimsSince(root, since);
     for (const suspect of suspects) {
       const { row } = suspect;
-      const silentFrom = this.#timerOf(suspect).timedOutAt - row.timeoutMs / 2;
+      const timer = this.#timerOf(suspect);
+      const silentFrom = timer.timedOutAt - row.timeoutMs / 2;
       // A second service of the same server went silent together with the suspect.
       const isSuccessor = ({ owner, claimRevision }: AddressClaim): boolean =>
         claimRevision > row.claimRevision &&
         (owner === NO_SESSION || (sessions.lastHeard(owner) ?? 0) > silentFrom);
-      const isReplaced = row.source === 'session' && claims.get(addressKey(row))?.some(isSuccessor);
-      if (isReplaced) this.#propose(suspect, 'end');
-      else if (!suspect.isListed) this.#propose(suspect, 'list');
+      const others = row.source === 'session' && claims.size > 0 ? claims.get(addressKey(row)) : [];
+      timer.isReplaced = others?.some(isSuccessor) ?? false;
+      if (timer.isReplaced) this.#plan(suspect, 'end');
+      else if (!suspect.isListed) this.#plan(suspect, 'list');
     }
   }
 
-  #propose(suspect: SuspectInfo, action: UpdateSuspect['action']): void {
+  #plan(suspect: SuspectInfo, action: UpdateSuspect['action']): void {
     const { path, row } = suspect;
-    const timer = this.#timerOf(suspect);
-    this.#services.get(parentPath(path)!)!.dueAt = 0;
-    if (timer.isPending || this.#budget-- <= 0) return;
-    timer.isPending = true;
-    this.#deps.propose({ kind: 'updateSuspect', path, revision: row.revision, action });
+    const monitored = this.#services.get(parentPath(path)!)!;
+    const timer = monitored.timers.get(path)!;
+    monitored.dueAt = 0;
+    if (timer.isPending) return;
+    const body = { kind: 'updateSuspect', path, revision: row.revision, action } as const;
+    monitored.planned.push({ timer, body });
+  }
+
+  #proposePlanned(): void {
+    let budget = EXPIRIES_PER_TICK_MAX;
+    for (const { planned } of this.#services.values()) {
+      if (planned.length === 0) continue;
+      for (const { timer, body } of planned.splice(0, budget)) {
+        timer.isPending = true;
+        this.#deps.propose(body);
+        if (--budget === 0) return;
+      }
+    }
   }
 
   #timerOf({ path }: SuspectInfo): Timer {
     return this.#services.get(parentPath(path)!)!.timers.get(path)!;
   }
 
-  #instances(service: string): Iterable<ServiceMember> {
-    return this.#deps.state.tree.members.instances(service);
+  *#instances(service: string): Iterable<ServiceMember> {
+    for (const instance of this.#deps.state.tree.members.instances(service)) {
+      this.#reads++;
+      yield instance;
+    }
   }
 
   #read(path: string): Service {
     const node = this.#deps.state.tree.get(path);
     const settings = (node && decodeSettings(node.data)) ?? NO_SETTINGS;
+    const suspects = this.#deps.state.tree.members.suspects(path);
+    this.#reads += READS_PER_SERVICE + suspects.length;
     return {
       path,
       split: splitOf(settings),
       minimumHealthy: settings.minimumHealthy,
       suspectTimeoutMs: suspectTimeoutOf(settings.fields),
-      suspects: this.#deps.state.tree.members.suspects(path),
+      suspects,
     };
   }
+}
+
+/** When a hold can end without an event. Some depend on heartbeats, which have none. */
+function nextReviewOf(hold: Hold | undefined, { split }: Service): number {
+  if (hold === undefined) return Number.POSITIVE_INFINITY;
+  const followsHeartbeats =
+    hold.reason === 'probe' || (hold.reason === 'cut' && split !== undefined);
+  return followsHeartbeats ? 0 : hold.until;
 }
 
 function pathsOf(suspects: readonly Named[]): ReadonlySet<string> {

@@ -1,0 +1,135 @@
+/** The leader's monitor on a real state machine, with many suspects and with late commits. */
+import { describe, expect, it, vi } from 'vitest';
+import { SessionClocks } from '../../../src/server/leader/countdowns.js';
+import { SuspectMonitor } from '../../../src/server/leader/suspect-monitor.js';
+import type { ExpireSession, UpdateSuspect } from '../../../src/types/command.js';
+import { asTerm, type SessionId } from '../../../src/types/ids.js';
+import { EXPIRIES_PER_TICK_MAX } from '../../../src/types/limits.js';
+import { Driver, register } from '../../support/tree/driver.js';
+
+const TICK_MS = 100;
+const TIMEOUT_MS = 4_000;
+const WEB = '/services/web';
+
+function createDriver(): Driver {
+  const driver = new Driver();
+  // The check walks the whole tree after every entry.
+  driver.isChecking = false;
+  return driver;
+}
+
+/** Registers one instance for each element of `services` in one session, at consecutive ports. */
+function start(driver: Driver, services: readonly string[], firstPort = 1): SessionId {
+  const session = driver.open({ secret: driver.tree.sessionCount + 1, timeoutMs: TIMEOUT_MS });
+  for (const [i, service] of services.entries()) {
+    const port = firstPort + i;
+    driver.ask(register(service, `i${port}`, { port }), { session, epoch: 1 });
+  }
+  return session;
+}
+
+function expire(driver: Driver, session: SessionId, suspects: ExpireSession['suspects']) {
+  const { epoch, lastRevision } = driver.tree.session(session)!;
+  const at = { session, epoch, lastRevision, term: asTerm(1) };
+  return driver.apply({ kind: 'expireSession', ...at, cause: 'expiry', suspects });
+}
+
+/** A member that has just become the leader. It expires no session by itself. */
+function lead(driver: Driver) {
+  const sessions = new SessionClocks(TICK_MS);
+  sessions.startAll(driver.tree.sessions());
+  const startedAt = driver.time;
+  const proposed: UpdateSuspect[] = [];
+  const monitor = new SuspectMonitor({
+    state: driver,
+    sessions,
+    stampMs: () => startedAt + sessions.now,
+    propose: (body) => void proposed.push(body),
+  });
+  const pass = (ms: number): void => {
+    for (let left = ms; left > 0; left -= TICK_MS) {
+      sessions.advance(TICK_MS);
+      monitor.tick();
+      for (const body of proposed.splice(0)) {
+        monitor.applied(driver.apply(body).events);
+        monitor.updateApplied(body);
+      }
+    }
+  };
+  return { sessions, monitor, pass };
+}
+
+const web = (count: number): string[] => Array.from({ length: count }, () => 'web');
+const sizeOf = ({ tree }: Driver, path = WEB) => tree.get(path)!.stat.childCount;
+
+describe('a suspect that is held while the other instances are silent', () => {
+  function held() {
+    const driver = createDriver();
+    const last = start(driver, web(1));
+    expire(driver, start(driver, web(3), 2), 'listed');
+    const leader = lead(driver);
+    leader.pass(TIMEOUT_MS + 1_000);
+    return { driver, last, leader };
+  }
+
+  it('stays listed until the expiry of the last session is committed', () => {
+    expect(sizeOf(held().driver)).toBe(4);
+  });
+
+  it('is unlisted at once when that session sends a heartbeat after all', () => {
+    const { driver, last, leader } = held();
+    leader.sessions.touch(last, 1);
+    leader.pass(TICK_MS);
+    expect(sizeOf(driver)).toBe(1);
+  });
+});
+
+describe('a mass timeout', () => {
+  it('in one service is listed at the full rate, without reading it in every tick', () => {
+    const [driver, ticks] = [createDriver(), 20];
+    expire(driver, start(driver, web(ticks * EXPIRIES_PER_TICK_MAX)), 'unlisted');
+    const reads = vi.spyOn(driver.tree.members, 'suspects');
+    lead(driver).pass(ticks * TICK_MS);
+    expect(sizeOf(driver)).toBe(ticks * EXPIRIES_PER_TICK_MAX);
+    expect(reads.mock.calls.length).toBeLessThanOrEqual(ticks / 2);
+  });
+
+  it('in one service is anticipated once for consecutive batches of expiries', () => {
+    const driver = createDriver();
+    const sessions = [start(driver, web(2_000)), start(driver, web(2_000), 2_001)];
+    const { monitor, pass } = lead(driver);
+    pass(TIMEOUT_MS);
+    const reads = vi.spyOn(driver.tree.members, 'instances');
+    for (const session of sessions) {
+      expect([...monitor.selectListed([session])]).toEqual([session]);
+      pass(TICK_MS);
+    }
+    expect(reads).toHaveBeenCalledTimes(1);
+  });
+
+  it('in many services is evaluated over several ticks, and no service is left out', () => {
+    const driver = createDriver();
+    const services = Array.from({ length: 1_000 }, (_, i) => `s${i}`);
+    expire(driver, start(driver, [...services, ...services, ...services]), 'unlisted');
+    const reads = vi.spyOn(driver.tree.members, 'suspects');
+    const { pass } = lead(driver);
+    pass(TICK_MS);
+    expect(reads.mock.calls.length).toBeLessThan(services.length / 2);
+    pass(2_000);
+    expect(new Set(services.map((name) => sizeOf(driver, `/services/${name}`)))).toEqual(
+      new Set([3]),
+    );
+  });
+
+  it('ends all suspects whose ports were taken, also more than are proposed in one tick', () => {
+    const [driver, count] = [createDriver(), EXPIRIES_PER_TICK_MAX + 10];
+    const session = start(driver, web(count));
+    const { time } = driver;
+    start(driver, web(count).fill('billing'));
+    // The driver's clock advances with every entry, but the ports were taken at once.
+    driver.time = time;
+    expire(driver, session, 'listed');
+    lead(driver).pass(3 * TICK_MS);
+    expect(sizeOf(driver)).toBe(0);
+  });
+});
