@@ -102,7 +102,7 @@ class MannersOfOne implements MemberTap, MemberEars {
   opened({ damage }: RecoveredLog): void {
     const { name, mayBeDamaged } = this.#sim;
     if (damage === undefined || mayBeDamaged) return;
-    this.#problem(`M5: ${name} is in quarantine, and nobody has damaged its disk: ${damage}`);
+    this.#problem(`P5: ${name} is in quarantine, and nobody has damaged its disk: ${damage}`);
   }
 
   writing({ runs }: Parameters<MemberTap['writing']>[0]): () => void {
