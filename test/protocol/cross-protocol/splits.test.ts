@@ -155,13 +155,17 @@ test('a script that names its user gets the version that the SDK gives him', asy
   }
 });
 
-test('who follows a service over HTTP is shown it anew when the users go elsewhere', async () => {
+test('an SSE subscriber sees a version leave at weight 0, and join when the split ends', async () => {
   await split(undefined);
   const response = await fetch(`http://${at(1)}/api/v1/services/web?watch=true`);
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
   let text = '';
   const heard = async (pattern: RegExp): Promise<string[]> => {
-    while (!pattern.test(text)) text += (await reader.read()).value ?? '';
+    while (!pattern.test(text)) {
+      const { done, value } = await reader.read();
+      if (done) throw new Error(`the stream ended before ${pattern}: ${text}`);
+      text += value;
+    }
     const [found] = pattern.exec(text)!;
     text = text.slice(text.indexOf(found) + found.length);
     return [...found.matchAll(/"id":"([^"]+)"/g)].map(([, id]) => id!);
@@ -169,9 +173,9 @@ test('who follows a service over HTTP is shown it anew when the users go elsewhe
   const snapshot = /event: snapshot\n.*\n\n/;
   expect(await heard(snapshot)).toEqual(ALL);
   await split(0);
-  expect(await heard(snapshot)).toEqual(OLD);
+  expect(await heard(/event: changes\n.*"LEAVE".*\n\n/)).toEqual([NEW]);
   await split(undefined);
-  expect(await heard(snapshot)).toEqual(ALL);
+  expect(await heard(/event: changes\n.*"JOIN".*\n\n/)).toEqual([NEW]);
   await reader.cancel();
 });
 
