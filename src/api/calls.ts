@@ -6,8 +6,8 @@ import type * as wire from '../gen/index.js';
 import { splitReportFrom } from '../rpc/convert.js';
 import type { Outgoing } from '../rpc/shapes.js';
 import type { Service } from '../server/service.js';
-import { CallTimes, type CallTimesRow } from '../types/call-times.js';
-import type { CallsFigures, CallsPage, SplitReport } from '../types/calls.js';
+import { CallTimes, NO_CALLS } from '../types/call-times.js';
+import { type CallsFigures, type CallsPage, faredOf, type SplitReport } from '../types/calls.js';
 import { invalid, type RollcallError } from '../types/errors.js';
 import { CALLS_INSTANCE_MINUTES, CALLS_MINUTES, CALLS_ROWS_MAX } from '../types/limits.js';
 import { nameProblem } from '../types/path.js';
@@ -46,10 +46,8 @@ function pageFrom(answer: wire.CallsResponse): CallsPage {
 }
 
 function figuresFrom({ name, time, callers, times }: wire.CallsRow): CallsFigures {
-  return { name, time, callers, times: times ?? NONE };
+  return { name, time, callers, times: times ?? NO_CALLS };
 }
-
-const NONE: CallTimesRow = { failures: 0, sumUs: 0, maxUs: 0, steps: [] };
 
 /** Each caller tells one member, so their numbers add up. */
 export function sumOf(pages: readonly CallsPage[]): CallsPage {
@@ -71,10 +69,8 @@ function reportsOf(pages: readonly CallsPage[]): Pick<CallsPage, 'split' | 'repo
   const sums = new Map<number, SplitReport>();
   for (const report of pages.flatMap((page) => (page.split === split ? page.reports : []))) {
     const found = sums.get(report.who);
-    const add = (side: 'old' | 'new') => ({
-      requests: report[side].requests + (found?.[side].requests ?? 0),
-      failures: report[side].failures + (found?.[side].failures ?? 0),
-    });
+    const add = (side: 'old' | 'new') =>
+      faredOf(report[side].times, found?.[side].times ?? NO_CALLS);
     sums.set(report.who, { who: report.who, old: add('old'), new: add('new') });
   }
   return { split, reports: [...sums.values()] };
@@ -108,10 +104,8 @@ function shown(
     split,
     reports: reports.map(({ who, old, new: fresh }) => ({
       who,
-      oldRequests: old.requests,
-      oldFailures: old.failures,
-      newRequests: fresh.requests,
-      newFailures: fresh.failures,
+      oldVersion: old.times,
+      newVersion: fresh.times,
     })),
   };
 }

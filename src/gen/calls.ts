@@ -11,6 +11,8 @@ export interface CallTimes {
    * those up to 0.1 ms · 2^(N/4) and above the one before, in step 78 all that took longer than a minute.
    */
   readonly steps: readonly number[];
+  /** Responses with a 4xx status or its gRPC equivalent. They are not among the failures. */
+  readonly clientErrors: number;
 }
 
 export interface InstanceCalls {
@@ -62,10 +64,8 @@ export interface CallsRow {
 export interface SplitCalls {
   /** Says only whether two of them are the same. */
   readonly who: number;
-  readonly oldRequests: number;
-  readonly oldFailures: number;
-  readonly newRequests: number;
-  readonly newFailures: number;
+  readonly oldVersion: CallTimes | undefined;
+  readonly newVersion: CallTimes | undefined;
 }
 
 export interface CallsResponse {

@@ -236,6 +236,7 @@ message CallTimes {
   uint64 sum_us = 2;
   uint64 max_us = 3;
   repeated uint32 steps = 4;
+  uint64 client_errors = 5;
 }
 message InstanceCalls {
   string id = 1;
@@ -268,10 +269,8 @@ message CallsRow {
 }
 message SplitCalls {
   uint32 who = 1;
-  uint64 old_requests = 2;
-  uint64 old_failures = 3;
-  uint64 new_requests = 4;
-  uint64 new_failures = 5;
+  CallTimes old_version = 2;
+  CallTimes new_version = 3;
 }
 message CallsResponse {
   repeated CallsRow services = 1;

@@ -4,7 +4,7 @@
  * since ends it. Pure. Invariant: a share grows only after the version has done well in enough answers under the share before.
  */
 import { fieldProblem, ROLLOUT } from '../codec/balancing-fields.js';
-import type { Fared, SideCalls } from '../types/calls.js';
+import type { CallCounts } from '../types/calls.js';
 import type { Rollout, RolloutState } from '../types/rollout.js';
 import type { ServiceSettings } from '../types/settings.js';
 import { fieldsOf, splitOf, stageOf } from './split.js';
@@ -50,9 +50,11 @@ export function returned(rollout: Rollout, why: string, now: number): Rollout {
   return { ...rollout, split: { ...rollout.split, weight: 0 }, state: 'returned', since: now, why };
 }
 
+export type SideCounts = Readonly<Record<'old' | 'new', CallCounts>>;
+
 interface Seen {
   /** Under the present share. */
-  readonly reports: readonly SideCalls[];
+  readonly reports: readonly SideCounts[];
   /** For how long it has been in force. */
   readonly forMs: number;
   readonly now: number;
@@ -71,18 +73,18 @@ export function nextOf(rollout: Rollout, { reports, forMs, now }: Seen): Rollout
   return { ...rollout, split: { ...split, weight }, since: now, usual };
 }
 
-function complaintOf(sides: SideCalls): string {
+function complaintOf(sides: SideCounts): string {
   return `it failed ${describeFared(sides.new)}, the old version ${describeFared(sides.old)}`;
 }
 
 /** "12 of 240 calls (5 %)". */
-export function describeFared({ requests, failures }: Fared): string {
+export function describeFared({ requests, failures }: CallCounts): string {
   const share =
     failures === 0 ? '' : ` (${Number(((100 * failures) / requests).toPrecision(2))} %)`;
   return `${failures} of ${requests} calls${share}`;
 }
 
-export interface Judged extends SideCalls {
+export interface Judged extends SideCounts {
   readonly verdict: 'well' | 'ill' | 'unknown';
 }
 
@@ -102,10 +104,10 @@ const RATIO_MIN = 1.5;
  * Where more than two identities report, none counts for more than half of what decides. `usual`: how the old version fared before,
  * for when it has hardly any calls left.
  */
-export function judge(reports: readonly SideCalls[], usual: Fared): Judged {
+export function judge(reports: readonly SideCounts[], usual: CallCounts): Judged {
   const all = sumOf(reports);
   const fair = fairOf(reports);
-  const isIll = (sides: SideCalls): boolean => isWorse(sides.new, known(sides.old, usual));
+  const isIll = (sides: SideCounts): boolean => isWorse(sides.new, known(sides.old, usual));
   if (isIll(fair)) return { ...all, verdict: 'ill' };
   // What one identity alone complains of returns no version, but holds it where it is.
   const isWell = fair.new.requests >= ANSWERS_MIN && !isIll(all);
@@ -113,22 +115,22 @@ export function judge(reports: readonly SideCalls[], usual: Fared): Judged {
 }
 
 /** All that callers have seen. */
-export function sumOf(reports: readonly SideCalls[]): SideCalls {
+export function sumOf(reports: readonly SideCounts[]): SideCounts {
   return sidesOf(reports, sum);
 }
 
 /** What counts of them. */
-export function fairOf(reports: readonly SideCalls[]): SideCalls {
+export function fairOf(reports: readonly SideCounts[]): SideCounts {
   return reports.length > 2 ? sidesOf(reports, capped) : sumOf(reports);
 }
 
 /** Of which nothing is known either, the old version has done well. */
-function known(old: Fared, usual: Fared): Fared {
+function known(old: CallCounts, usual: CallCounts): CallCounts {
   if (old.requests >= ANSWERS_MIN) return old;
   return { ...usual, requests: Math.max(usual.requests, ANSWERS_MIN) };
 }
 
-function isWorse(fresh: Fared, old: Fared): boolean {
+function isWorse(fresh: CallCounts, old: CallCounts): boolean {
   if (fresh.failures < FAILURES_MIN) return false;
   const isMore = fresh.failures * old.requests > RATIO_MIN * old.failures * fresh.requests;
   return isMore && surprise(fresh, old) >= DEVIATIONS;
@@ -138,7 +140,7 @@ function isWorse(fresh: Fared, old: Fared): boolean {
  * How little two such counts go together if both fail equally often, as the square of standard deviations. By the ratio of likelihoods:
  * where few failures are expected, a difference divided by its deviation takes three bad calls in a row for a proof.
  */
-function surprise(a: Fared, b: Fared): number {
+function surprise(a: CallCounts, b: CallCounts): number {
   const total = a.requests + b.requests;
   const failures = a.failures + b.failures;
   const part = (seen: number, expected: number): number =>
@@ -152,8 +154,8 @@ function surprise(a: Fared, b: Fared): number {
 
 type Add = (counts: readonly number[]) => number;
 
-function sidesOf(reports: readonly SideCalls[], add: Add): SideCalls {
-  const side = (which: keyof SideCalls): Fared => {
+function sidesOf(reports: readonly SideCounts[], add: Add): SideCounts {
+  const side = (which: keyof SideCounts): CallCounts => {
     const requests = add(reports.map((report) => report[which].requests));
     const failures = add(reports.map((report) => report[which].failures));
     return { requests, failures: Math.min(failures, requests) };

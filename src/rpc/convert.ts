@@ -3,7 +3,8 @@
  * an enum's range become its first value, an absent stat a stat of zeros.
  */
 import type * as wire from '../gen/index.js';
-import type { SplitReport } from '../types/calls.js';
+import { NO_CALLS } from '../types/call-times.js';
+import { faredOf, type SplitReport } from '../types/calls.js';
 import type { Cause, EventBatch, EventType, TreeEvent } from '../types/event.js';
 import { asRevision, asSessionId, type Revision } from '../types/ids.js';
 import {
@@ -44,8 +45,8 @@ const CAUSES: readonly Cause[] = [
 export function splitReportFrom(row: wire.SplitCalls): SplitReport {
   return {
     who: row.who,
-    old: { requests: row.oldRequests, failures: row.oldFailures },
-    new: { requests: row.newRequests, failures: row.newFailures },
+    old: faredOf(row.oldVersion ?? NO_CALLS),
+    new: faredOf(row.newVersion ?? NO_CALLS),
   };
 }
 

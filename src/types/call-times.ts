@@ -15,15 +15,26 @@ const BUCKET_STEPS = Array.from({ length: 17 }, (_, i) => STEPS_AN_OCTAVE * (i +
 /** As it goes over the wire, and as a member keeps it. */
 export interface CallTimesRow {
   readonly failures: number;
+  /** Responses with a 4xx status or its gRPC equivalent. They are not among the failures. */
+  readonly clientErrors: number;
   readonly sumUs: number;
   readonly maxUs: number;
   /** Pairs: a step, and how many calls are in it. Steps rise, and those without calls are left out. */
   readonly steps: readonly number[];
 }
 
+export const NO_CALLS: CallTimesRow = {
+  failures: 0,
+  clientErrors: 0,
+  sumUs: 0,
+  maxUs: 0,
+  steps: [],
+};
+
 export class CallTimes {
   count = 0;
   failures = 0;
+  clientErrors = 0;
   sumUs = 0;
   maxUs = 0;
   /** As in a row: a handful. */
@@ -39,8 +50,9 @@ export class CallTimes {
     this.#raise(stepOf(us), 1);
   }
 
-  merge({ failures, sumUs, maxUs, steps }: CallTimesRow): void {
+  merge({ failures, clientErrors, sumUs, maxUs, steps }: CallTimesRow): void {
     this.failures += failures;
+    this.clientErrors += clientErrors;
     this.sumUs += sumUs;
     if (maxUs > this.maxUs) this.maxUs = maxUs;
     let place = 0;
@@ -55,13 +67,14 @@ export class CallTimes {
   }
 
   get row(): CallTimesRow {
-    const { failures, sumUs, maxUs } = this;
-    return { failures, sumUs, maxUs, steps: [...this.#steps] };
+    const { failures, clientErrors, sumUs, maxUs } = this;
+    return { failures, clientErrors, sumUs, maxUs, steps: [...this.#steps] };
   }
 
   clear(): void {
     this.count = 0;
     this.failures = 0;
+    this.clientErrors = 0;
     this.sumUs = 0;
     this.maxUs = 0;
     this.#steps = [];
@@ -129,7 +142,7 @@ function stepOf(us: number): number {
 
 /** Why nobody has counted this. `callsMax`: more than one caller makes meanwhile. */
 export function callTimesProblem(row: CallTimesRow, callsMax: number): string | undefined {
-  const { failures, sumUs, maxUs, steps } = row;
+  const { failures, clientErrors, sumUs, maxUs, steps } = row;
   if (steps.length % 2 !== 0) return 'a step without a count';
   let count = 0;
   let last = -1;
@@ -141,6 +154,7 @@ export function callTimesProblem(row: CallTimesRow, callsMax: number): string | 
   }
   if (count < 1 || count > callsMax) return `${count} calls`;
   if (failures > count) return 'more failures than calls';
+  if (failures + clientErrors > count) return 'more failures and client errors than calls';
   const isSum = sumUs >= maxUs && sumUs <= count * maxUs;
   return isSum && stepOf(maxUs) === last ? undefined : 'times that do not add up';
 }

@@ -1,5 +1,5 @@
 /** What callers say of their calls, and what a member answers who asks for it. */
-import type { CallTimesRow } from './call-times.js';
+import { CallTimes, type CallTimesRow } from './call-times.js';
 
 export interface ServiceReport {
   readonly service: string;
@@ -14,10 +14,26 @@ export interface ServiceReport {
   readonly split?: string;
 }
 
-/** Answers that callers got, and those among them that were failures. */
-export interface Fared {
+/** A number of completed requests, and the failures among them. */
+export interface CallCounts {
   readonly requests: number;
   readonly failures: number;
+}
+
+/** The results of the requests to one version of a service. */
+export interface Fared extends CallCounts {
+  /** Responses with a 4xx status or its gRPC equivalent. They are not among the failures. */
+  readonly clientErrors: number;
+  /** The latency histogram of all these requests. */
+  readonly times: CallTimesRow;
+}
+
+/** The sum of these histograms, with the counts that follow from it. */
+export function faredOf(...rows: readonly CallTimesRow[]): Fared {
+  const sum = new CallTimes();
+  for (const row of rows) sum.merge(row);
+  const { count, failures, clientErrors } = sum;
+  return { requests: count, failures, clientErrors, times: sum.row };
 }
 
 /** How the two versions of a split service fare, by one identity's word. */

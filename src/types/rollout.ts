@@ -1,5 +1,5 @@
 /** A new version of a service that gets its users step by step. */
-import type { Fared } from './calls.js';
+import type { CallCounts } from './calls.js';
 import type { Split } from './split.js';
 
 export type RolloutState = 'running' | 'paused' | 'done' | 'returned';
@@ -15,7 +15,7 @@ export interface Rollout {
   /** When it came to where it is, milliseconds since 1970. */
   readonly since: number;
   /** How the old version fared before. */
-  readonly usual: Fared;
+  readonly usual: CallCounts;
   /** Why it returned; otherwise empty. */
   readonly why: string;
 }

@@ -176,8 +176,8 @@ function textBytes(text: string): number {
 }
 
 /** On the wire, or a little more. */
-function bytesOf({ id, times: { failures, sumUs, maxUs, steps } }: Called): number {
-  const numbers = [failures, sumUs, maxUs, ...steps];
+function bytesOf({ id, times: { failures, clientErrors, sumUs, maxUs, steps } }: Called): number {
+  const numbers = [failures, clientErrors, sumUs, maxUs, ...steps];
   return numbers.reduce((sum, each) => sum + numberBytes(each), textBytes(id) + 4 * HEAD_BYTES);
 }
 

@@ -9,14 +9,13 @@ import type { CallWindow } from '../../roll/service-health.js';
 import { splitOf, stageOf } from '../../roll/split.js';
 import type { State } from '../../tree/tree.js';
 import { CallTimes, type CallTimesRow, callTimesProblem } from '../../types/call-times.js';
-import type {
-  CallsFigures,
-  CallsPage,
-  CallsQuestion,
-  Fared,
-  ServiceReport,
-  SideCalls,
-  SplitReport,
+import {
+  type CallsFigures,
+  type CallsPage,
+  type CallsQuestion,
+  faredOf,
+  type ServiceReport,
+  type SplitReport,
 } from '../../types/calls.js';
 import { hash32 } from '../../types/hash.js';
 import {
@@ -399,10 +398,9 @@ function isSensible(services: readonly ServiceReport[]): boolean {
 
 interface Told {
   readonly split: string;
-  readonly reports: Map<number, SideCalls>;
+  readonly reports: Map<number, { readonly old: CallTimes; readonly new: CallTimes }>;
 }
 
-const NOTHING: Fared = { requests: 0, failures: 0 };
 /** In place of who reports: of all for whom there was no room. */
 const CROWDED_OUT = 0;
 
@@ -426,22 +424,21 @@ class SplitCalls {
     const { reports } = told;
     const known = hash32(holder);
     const who = reports.has(known) || reports.size < SPLIT_REPORTERS_MAX ? known : CROWDED_OUT;
-    let sides = reports.get(who) ?? { old: NOTHING, new: NOTHING };
-    for (const { isNew, times } of instances) {
-      const side = isNew ? 'new' : 'old';
-      const { requests, failures } = sides[side];
-      const sum = {
-        requests: requests + countIn(times!.steps),
-        failures: failures + times!.failures,
-      };
-      sides = { ...sides, [side]: sum };
-    }
+    const sides = reports.get(who) ?? { old: new CallTimes(), new: new CallTimes() };
+    for (const { isNew, times } of instances) sides[isNew ? 'new' : 'old'].merge(times!);
     reports.set(who, sides);
   }
 
   of(full: string): { readonly split: string; readonly reports: readonly SplitReport[] } {
     const { split, reports } = this.#toldOf(full) ?? { split: '', reports: [] };
-    return { split, reports: [...reports].map(([who, sides]) => ({ who, ...sides })) };
+    return {
+      split,
+      reports: [...reports].map(([who, sides]) => ({
+        who,
+        old: faredOf(sides.old),
+        new: faredOf(sides.new),
+      })),
+    };
   }
 
   /** Under the present share; undefined: the service is not split. */
@@ -462,9 +459,4 @@ class SplitCalls {
   drop(full: string): void {
     this.#services.delete(full);
   }
-}
-
-/** Of pairs of a step and a count. */
-function countIn(steps: readonly number[]): number {
-  return steps.reduce((sum, count, i) => (i % 2 === 0 ? sum : sum + count), 0);
 }

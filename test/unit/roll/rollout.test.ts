@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { settingsProblem } from '../../../src/codec/settings.js';
 import { isOver, nextOf, rolloutFields, rolloutOf } from '../../../src/roll/rollout.js';
-import type { Fared } from '../../../src/types/calls.js';
+import type { CallCounts } from '../../../src/types/calls.js';
 import type { Rollout } from '../../../src/types/rollout.js';
 import { NO_SETTINGS } from '../../../src/types/settings.js';
 import { seeded } from '../client/balancers/support.js';
@@ -17,11 +17,11 @@ const START: Rollout = {
   usual: { requests: 10_000, failures: 10 },
   why: '',
 };
-const NOTHING: Fared = { requests: 0, failures: 0 };
+const NOTHING: CallCounts = { requests: 0, failures: 0 };
 
 function next(
   rollout: Rollout,
-  fresh: Fared,
+  fresh: CallCounts,
   { old = { requests: 9_000, failures: 9 }, forMs = EVERY_MS } = {},
 ) {
   return nextOf(rollout, { reports: [{ old, new: fresh }], forMs, now: 1_700_000_600_000 });

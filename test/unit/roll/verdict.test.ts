@@ -1,15 +1,15 @@
 /** Goal: a version that fails more often is found out after few calls, a good one goes on, and no identity decides alone. */
 import { expect, test } from 'vitest';
-import { judge } from '../../../src/roll/rollout.js';
-import type { Fared, SideCalls } from '../../../src/types/calls.js';
+import { judge, type SideCounts } from '../../../src/roll/rollout.js';
+import type { CallCounts } from '../../../src/types/calls.js';
 
-const NOTHING: Fared = { requests: 0, failures: 0 };
+const NOTHING: CallCounts = { requests: 0, failures: 0 };
 
-function fared(failures: number, requests: number): Fared {
+function fared(failures: number, requests: number): CallCounts {
   return { requests, failures };
 }
 
-const verdict = (reports: readonly SideCalls[], usual = NOTHING) => judge(reports, usual).verdict;
+const verdict = (reports: readonly SideCounts[], usual = NOTHING) => judge(reports, usual).verdict;
 
 test('it says well only after 500 answers, and ill only after five failures', () => {
   const old = fared(0, 10_000);
@@ -43,7 +43,7 @@ test('of three identities none brings a version down alone, nor lets it pass', (
   expect(verdict([{ old, new: fared(0, 100_000) }, few, few])).toBe('unknown');
   expect(verdict([{ old: fared(9_000, 10_000), new: fared(0, 10) }, ill(), ill()])).toBe('ill');
 
-  function ill(): SideCalls {
+  function ill(): SideCounts {
     return { old, new: fared(15, 300) };
   }
 });

@@ -43,11 +43,17 @@ test('parts add up to what the whole would have been, over the wire or not', () 
 test('what is no duration counts as none', () => {
   const times = new CallTimes();
   for (const ms of [Number.NaN, -1, Number.POSITIVE_INFINITY, 0]) times.add(ms, false);
-  expect(times.row).toEqual({ failures: 0, sumUs: 0, maxUs: 0, steps: [0, 4] });
+  expect(times.row).toEqual({ failures: 0, clientErrors: 0, sumUs: 0, maxUs: 0, steps: [0, 4] });
   expect(new CallTimes().quantileMs(0.5)).toBe(0);
 });
 
-const GOOD: CallTimesRow = { failures: 1, sumUs: 3_000, maxUs: 2_000, steps: [14, 1, 18, 1] };
+const GOOD: CallTimesRow = {
+  failures: 1,
+  clientErrors: 0,
+  sumUs: 3_000,
+  maxUs: 2_000,
+  steps: [14, 1, 18, 1],
+};
 
 test.each<[string, Partial<CallTimesRow>]>([
   ['no calls', { steps: [] }],
