@@ -95,7 +95,7 @@ export interface ServiceLoss {
 export interface ExplainRequest {
   /** Of whom; none: of the caller. */
   readonly identities: readonly string[];
-  /** read, write, register, operate or admin. */
+  /** read, write, register, report, operate or admin. */
   readonly verb: string;
   /** A path; a service stands at /services/NAME. */
   readonly path: string;

@@ -175,6 +175,14 @@ export class Rights {
     return this.#held(identities, verb, path) !== undefined;
   }
 
+  /** The identities that have the grant by a role of their own; `anonymous` may be among them. */
+  grantees(identities: readonly string[], verb: Verb, path: string): readonly string[] {
+    const wanted = shownPath(path);
+    return this.#standingOf(identities, rootAbove(path))
+      .filter((grant) => allows(grant, verb, wanted))
+      .map(({ holder }) => holder);
+  }
+
   /** An instance at the far end of it: then what is on the way may be looked for, and made where it is missing. */
   mayRegisterBelow(identities: readonly string[], path: string): boolean {
     if (!isAboveInstances(path)) return false;
@@ -236,10 +244,7 @@ export class Rights {
   ): HeldGrant | undefined {
     const [root, wanted] = [rootAbove(path), shownPath(path)];
     return this.#standingOf(identities, root).find(
-      (grant) =>
-        (grant.verb === verb || grant.verb === 'admin') &&
-        covers(grant, wanted) &&
-        !(isWithin && grant.isOfCluster),
+      (grant) => allows(grant, verb, wanted) && !(isWithin && grant.isOfCluster),
     );
   }
 
@@ -271,6 +276,10 @@ export class Rights {
     this.#namesAddresses = undefined;
     this.#mode = this.#book(ROOT).rule('mode', '')?.mode ?? 'open';
   }
+}
+
+function allows(grant: HeldGrant, verb: Verb, path: string): boolean {
+  return (grant.verb === verb || grant.verb === 'admin') && covers(grant, path);
 }
 
 function isForAll({ verb, path, isPrefix }: HeldGrant): boolean {

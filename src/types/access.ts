@@ -9,10 +9,12 @@ export const ACCESS_MODES = ['open', 'report', 'enforce'] as const;
 export type AccessMode = (typeof ACCESS_MODES)[number];
 
 /**
- * read: nodes, lists, watches, and who is registered. write: nodes. register: an instance of one's own. operate: drain,
- * settings, quotas, other people's sessions, members. admin: all of it, the rules, and past the access lists of nodes.
+ * read: nodes, lists, watches, and who is registered. write: nodes. register: an instance of one's
+ * own. report: the results of calls to a service, which steer its rollouts and its health. operate:
+ * drain, settings, quotas, other people's sessions, members. admin: all of it, the rules, and past
+ * the access lists of nodes.
  */
-export const VERBS = ['read', 'write', 'register', 'operate', 'admin'] as const;
+export const VERBS = ['read', 'write', 'register', 'report', 'operate', 'admin'] as const;
 /** What somebody may do. */
 export type Verb = (typeof VERBS)[number];
 
@@ -123,8 +125,8 @@ export function signerOf(name: string): string {
 /** What every cluster has. A rule of the same name takes its place, but for `admin`. */
 export const BUILT_IN_ROLES: Readonly<Record<string, readonly string[]>> = {
   admin: ['admin /'],
-  operator: ['read /', 'write /', 'register *', 'operate /'],
-  service: ['register *', 'read *'],
+  operator: ['read /', 'write /', 'register *', 'report *', 'operate /'],
+  service: ['register *', 'read *', 'report *'],
   caller: ['read *'],
 };
 

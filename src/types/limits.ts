@@ -425,7 +425,10 @@ export const CALLS_INSTANCE_MINUTES = 15;
 export const CALLS_BYTES_MAX = 32 * 1024 * 1024;
 /** Of one minute, shared by those who report: what comes last is called least. */
 export const CALLS_MINUTE_BYTES_MAX = CALLS_BYTES_MAX / 4;
-/** Identities whose word on the versions of a split service is kept apart, at 150 bytes each; all beyond count as one. */
+/**
+ * Identities whose reports on a split service a member keeps for each step, at up to 3 KiB each.
+ * Reports of further identities do not count towards the split.
+ */
 export const SPLIT_REPORTERS_MAX = 256;
 /** Shown of services or instances: a page. */
 export const CALLS_ROWS_MAX = PAGE_NODES_MAX;

@@ -1,13 +1,14 @@
 /**
  * How calls to services went, as callers have told this member: by service and minute, and for a while by instance. Lives in memory
  * only, and knows nothing of what other members were told. Invariant: what a report says is added once to its service, or not at all;
- * nothing is kept of services that are not on the roll, or of which the reporter may read nothing.
+ * nothing is kept of services that are not on the roll, or for which the reporter lacks `report`.
  */
 
 import { instancePath, servicePath } from '../../codec/instance.js';
 import type { CallWindow } from '../../roll/service-health.js';
 import { splitOf, stageOf } from '../../roll/split.js';
 import type { State } from '../../tree/tree.js';
+import { ANYBODY } from '../../types/access.js';
 import { CallTimes, type CallTimesRow, callTimesProblem } from '../../types/call-times.js';
 import {
   type CallsFigures,
@@ -34,7 +35,7 @@ import { fullName, rootAbove, rootFor, shownName } from '../../types/namespace.j
 import { nameProblem } from '../../types/path.js';
 import type { Clock } from '../../types/ports.js';
 import { Ration } from '../../types/ration.js';
-import { mayHaveMore, Tally } from '../../types/shares.js';
+import { mayHaveMore, shownBy, Tally } from '../../types/shares.js';
 import type { AttachOptions } from '../service.js';
 import type { Gate } from './gate.js';
 
@@ -100,8 +101,7 @@ export class Calls {
       const full = fullName(speaker.root, report.service);
       const isAdded =
         this.#mayReport(speaker, full) && this.#add(minute, speaker, full, report.instances);
-      if (!isAdded) isWhole = false;
-      else this.#split.add(full, speaker.holder, report);
+      if (!isAdded || !this.#split.add(full, speaker, report)) isWhole = false;
       if (isAdded && reporter.isFirst(minute.number, full)) minute.services.get(full)!.callers++;
     }
     if (!isWhole) this.figures.refused++;
@@ -183,7 +183,7 @@ export class Calls {
   #mayReport({ identities }: Speaker, full: string): boolean {
     const path = servicePath(full);
     const isKnown = this.#totals.has(full) || this.#ports.state.tree.stat(path) !== undefined;
-    return isKnown && this.#ports.gate.problem(identities, 'read', path) === undefined;
+    return isKnown && this.#ports.gate.problem(identities, 'report', path) === undefined;
   }
 
   #add(
@@ -401,9 +401,6 @@ interface Told {
   readonly reports: Map<number, { readonly old: CallTimes; readonly new: CallTimes }>;
 }
 
-/** In place of who reports: of all for whom there was no room. */
-const CROWDED_OUT = 0;
-
 /**
  * How the two versions of split services fare, by who reports. Invariant: only calls count that were made under the share that
  * is in force, and nothing is held of a service that is not split.
@@ -417,16 +414,32 @@ class SplitCalls {
     this.#state = state;
   }
 
-  add(full: string, holder: string, { split, instances }: ServiceReport): void {
-    if (!split) return;
+  /**
+   * Returns false if there is no room for another identity. A shared overflow row would let an
+   * identity count twice: by name on one member, and in that row on another.
+   */
+  add(full: string, speaker: Speaker, { split, instances }: ServiceReport): boolean {
+    if (!split) return true;
     const told = this.#toldOf(full);
-    if (told?.split !== split) return;
+    if (told?.split !== split) return true;
     const { reports } = told;
-    const known = hash32(holder);
-    const who = reports.has(known) || reports.size < SPLIT_REPORTERS_MAX ? known : CROWDED_OUT;
+    const who = hash32(this.#identityOf(speaker, full));
+    if (!reports.has(who) && reports.size >= SPLIT_REPORTERS_MAX) return false;
     const sides = reports.get(who) ?? { old: new CallTimes(), new: new CallTimes() };
     for (const { isNew, times } of instances) sides[isNew ? 'new' : 'old'].merge(times!);
     reports.set(who, sides);
+    return true;
+  }
+
+  /**
+   * The identity that a report counts for. Under enforced rules it is the credential that has the
+   * `report` grant, so that further credentials and source addresses add no reporters. All clients
+   * that have the grant only by address, or as `anonymous`, count as one.
+   */
+  #identityOf({ identities, holder }: Speaker, full: string): string {
+    const { rights } = this.#state.tree;
+    if (rights.mode !== 'enforce') return holder;
+    return shownBy(rights.grantees(identities, 'report', servicePath(full))) ?? ANYBODY;
   }
 
   of(full: string): { readonly split: string; readonly reports: readonly SplitReport[] } {
