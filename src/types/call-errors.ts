@@ -1,9 +1,18 @@
 /**
- * What the error of a call says, however its client has wrapped it: whether the caller had reached a limit of its own or
- * gave the call up, whether the server has answered, and whether anything was sent. Pure.
+ * Classifies the result of a call: from its status, its returned value, or its error, however the
+ * client library has wrapped it. Also finds out whether the caller reached a limit of its own or
+ * aborted, and whether anything was sent. Pure. A property whose getter throws counts as absent.
  */
 import type { Instance } from './instance.js';
 
+/**
+ * The result of a call. `error` counts against the instance. `client_error` is a 4xx response or
+ * its gRPC equivalent: it does not count against the instance, but a rollout compares how often
+ * each version returns one. `cancelled` says nothing about the instance, for example after an abort.
+ */
+export type CallResult = 'ok' | 'client_error' | 'error' | 'cancelled';
+
+type Predicate<T> = (subject: T) => boolean;
 type Fields = Readonly<Record<string, unknown>>;
 type Read<T> = (fields: Fields) => T | undefined;
 
@@ -57,6 +66,7 @@ export function wasLastAttempt(
   return attemptsMax === 1 || made - refused >= attemptsMax || made >= ASKED_MAX;
 }
 
+const GRPC_OK = 0;
 const GRPC_CANCELLED = 1;
 const GRPC_UNAVAILABLE = 14;
 /** How grpc-js says that a call was not begun because nobody could be connected to. */
@@ -64,15 +74,40 @@ const NOT_CONNECTED = 'No connection established';
 /** What HTTP would have as 5xx, but for methods that are not there. */
 const GRPC_FAULTS: ReadonlySet<number> = new Set([2, 4, 13, GRPC_UNAVAILABLE, 15]);
 
-/** Whether a status of gRPC is the server's fault. */
-export function isGrpcFault(code: number): boolean {
-  return GRPC_FAULTS.has(code);
+const isGrpcFault = (code: number): boolean => GRPC_FAULTS.has(code);
+const isServerError = (status: number): boolean => status >= 500;
+
+/** Classifies an HTTP status. By default 500 and above are failures. */
+export function resultOfStatus(
+  status: number,
+  isFailure: Predicate<number> = isServerError,
+): CallResult {
+  if (isFailure(status)) return 'error';
+  return status >= 400 && status < 500 ? 'client_error' : 'ok';
 }
 
-/** What it says of the server that was called: nothing, when its caller was at fault or gave it up. */
-export function resultOf(error: unknown): 'ok' | 'error' | 'cancelled' {
+/** Classifies a gRPC status. UNIMPLEMENTED is a client error, like a 404 for an unknown path. */
+export function resultOfGrpcStatus(
+  code: number,
+  isFailure: Predicate<number> = isGrpcFault,
+): CallResult {
+  if (code === GRPC_CANCELLED) return 'cancelled';
+  if (isFailure(code)) return 'error';
+  return code === GRPC_OK || isGrpcFault(code) ? 'ok' : 'client_error';
+}
+
+/** Classifies a returned value by its numeric `status` or `statusCode`; without one it is `ok`. */
+export function resultOfValue<T>(value: T, isFailure?: Predicate<T>): CallResult {
+  return resultOfStatus(ownStatusOf(value) ?? 0, isFailure && (() => isFailure(value)));
+}
+
+/** Classifies a thrown error. An abort or a limit of the caller is `cancelled`, whatever `isFailure` says. */
+export function resultOf(error: unknown, isFailure?: Predicate<unknown>): CallResult {
   if (limitIn(error) !== undefined || wasGivenUp(error)) return 'cancelled';
-  return isAnswer(error) ? 'ok' : 'error';
+  const result = responseIn(error) ?? 'error';
+  if (isFailure === undefined) return result;
+  if (isFailure(error)) return 'error';
+  return result === 'error' ? 'ok' : result;
 }
 
 /** The limit of its own that the caller has reached, with what helps; undefined: none. */
@@ -105,14 +140,14 @@ export function wasGivenUp(error: unknown): boolean {
   });
 }
 
-/** Of a living server to a request that it did not like. An error with a status of success is of what came after it. */
-export function isAnswer(error: unknown): boolean {
+/** Classifies the response that an error carries. With a 2xx status, something after it has failed. */
+function responseIn(error: unknown): CallResult | undefined {
   const status = find(error, statusOf);
-  if (status !== undefined) return status >= 300 && status < 500;
+  if (status !== undefined) return status >= 300 ? resultOfStatus(status) : 'error';
   const code = find(error, ({ code, metadata }) =>
     typeof code === 'number' && isObject(metadata) ? code : undefined,
   );
-  return code !== undefined && !isGrpcFault(code);
+  return code === undefined ? undefined : resultOfGrpcStatus(code);
 }
 
 /** Whether nothing was sent: only then may a call be repeated elsewhere without asking whether it is idempotent. */
@@ -138,10 +173,25 @@ function limitInText(fields: Fields): string | undefined {
 }
 
 /** axios, ky and superagent, then got, then undici, http-errors and others. */
-function statusOf({ response, status, statusCode }: Fields): number | undefined {
-  const answer = isObject(response) ? response : {};
-  const found = [answer.status, answer.statusCode, status, statusCode];
-  return found.find((each) => typeof each === 'number');
+function statusOf(fields: Fields): number | undefined {
+  return ownStatusOf(tryRead(fields, ({ response }) => response)) ?? ownStatusOf(fields);
+}
+
+function ownStatusOf(value: unknown): number | undefined {
+  if (!isObject(value)) return undefined;
+  const status = tryRead(value, (fields) => fields.status);
+  if (typeof status === 'number') return status;
+  const statusCode = tryRead(value, (fields) => fields.statusCode);
+  return typeof statusCode === 'number' ? statusCode : undefined;
+}
+
+/** The object is the application's: a getter that throws must not change the outcome of its call. */
+function tryRead<T>(fields: Fields, read: Read<T>): T | undefined {
+  try {
+    return read(fields);
+  } catch {
+    return undefined;
+  }
 }
 
 function holds(error: unknown, test: (fields: Fields) => boolean): boolean {
@@ -151,9 +201,9 @@ function holds(error: unknown, test: (fields: Fields) => boolean): boolean {
 /** In the error itself, else in what caused it; in several causes, when each of them has it. */
 function find<T>(error: unknown, read: Read<T>, depth = 0): T | undefined {
   if (!isObject(error) || depth > DEPTH_MAX) return undefined;
-  const own = read(error);
+  const own = tryRead(error, read);
   if (own !== undefined) return own;
-  const { cause, errors } = error;
+  const { cause, errors } = tryRead(error, ({ cause, errors }) => ({ cause, errors })) ?? {};
   if (!Array.isArray(errors) || errors.length === 0) return find(cause, read, depth + 1);
   const all = errors.map((each) => find(each, read, depth + 1));
   return all.includes(undefined) ? undefined : all[0];

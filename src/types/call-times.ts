@@ -41,10 +41,11 @@ export class CallTimes {
   #steps: number[] = [];
 
   /** What somebody measured and is no duration counts as 0. */
-  add(ms: number, hasFailed: boolean): void {
+  add(ms: number, hasFailed: boolean, isClientError = false): void {
     const us = ms > 0 && ms < Number.MAX_SAFE_INTEGER / 1_000 ? Math.round(ms * 1_000) : 0;
     this.count++;
     if (hasFailed) this.failures++;
+    else if (isClientError) this.clientErrors++;
     this.sumUs += us;
     if (us > this.maxUs) this.maxUs = us;
     this.#raise(stepOf(us), 1);

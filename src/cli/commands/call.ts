@@ -68,11 +68,11 @@ async function viewOf(client: Client, service: string): Promise<Discovery> {
 async function runCall(client: Client, service: string, call: Call): Promise<void> {
   const view = await viewOf(client, service);
   let last: Instance | undefined;
-  const attempt = (instance: Instance, context: RunContext): Promise<number> => {
+  const attempt = (instance: Instance, context: RunContext): Promise<Response> => {
     last = instance;
     return send(call, instance, context);
   };
-  const status = await view.run(attempt, { timeoutMs: call.timeout }).catch((error) => {
+  const { status } = await view.run(attempt, { timeoutMs: call.timeout }).catch((error) => {
     throw explained(error, service, last);
   });
   if (status < 200 || status > 299) throw new Failure(`${service} answered ${status}`);
@@ -93,7 +93,7 @@ function explained(error: unknown, service: string, instance: Instance | undefin
 }
 
 /** The body goes to stdout as it comes. */
-async function send(call: Call, instance: Instance, context: RunContext): Promise<number> {
+async function send(call: Call, instance: Instance, context: RunContext): Promise<Response> {
   const { data, header, include, request } = call;
   const response = await fetchDirectly(target(instance, call.path), {
     method: request ?? (data === undefined ? 'GET' : 'POST'),
@@ -106,7 +106,7 @@ async function send(call: Call, instance: Instance, context: RunContext): Promis
     const body = Readable.fromWeb(response.body as ReadableStream);
     await pipeline(body, process.stdout, { end: false });
   }
-  return response.status;
+  return response;
 }
 
 function target(instance: Instance, path: string): string {

@@ -1,6 +1,7 @@
 /** Registrations, the roll and discovery views, as callers see them. Types only. */
 
 import type { ServiceSummary as Summary } from '../../gen/index.js';
+import type { CallResult } from '../../types/call-errors.js';
 import type { RollcallError } from '../../types/errors.js';
 import type {
   Instance,
@@ -202,8 +203,7 @@ export interface AcquireOptions extends PickOptions {
   readonly repeated?: boolean | undefined;
 }
 
-/** `cancelled` says nothing about the instance, for instance when the caller gave up. */
-export type CallResult = 'ok' | 'error' | 'cancelled';
+export type { CallResult };
 
 /** A pick that counts as a request under way until it is reported or disposed. */
 export interface Picked extends Disposable {
@@ -240,7 +240,7 @@ export interface RunContext {
 }
 
 /** Options of `run`. */
-export interface RunOptions extends PickOptions {
+export interface RunOptions<T = unknown> extends PickOptions {
   readonly signal?: AbortSignal | undefined;
   /** Time limit of all attempts together. */
   readonly timeoutMs?: number | undefined;
@@ -253,6 +253,11 @@ export interface RunOptions extends PickOptions {
    * answers, errors with a status from 300 to 499 or its like in gRPC. An abort and a limit of this process never are.
    */
   readonly isFailure?: ((error: unknown) => boolean) | undefined;
+  /**
+   * Whether a returned value counts against the instance. Default: it has a numeric `status` or
+   * `statusCode` of 500 or above. The value is returned either way and not retried; throw to retry.
+   */
+  readonly isFailureResponse?: ((response: T) => boolean) | undefined;
 }
 
 /** The instances of a service in memory: always current, or `state` says that they are not. A pick costs no network hop. */
@@ -286,7 +291,7 @@ export interface Discovery extends AsyncIterable<InstanceSet>, AsyncDisposable {
   /** Calls `fn` with an instance, within the deadline; retries on another one where that is safe and the retry budget allows it. */
   run<T>(
     fn: (instance: Instance, context: RunContext) => Promise<T>,
-    options?: RunOptions,
+    options?: RunOptions<T>,
   ): Promise<T>;
   /** Settings of the service; undefined until known. */
   readonly settings: ServiceSettingsView | undefined;

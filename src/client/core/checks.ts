@@ -235,6 +235,7 @@ const NAMES = {
     attemptTimeoutMs: true,
     idempotent: true,
     isFailure: true,
+    isFailureResponse: true,
   } satisfies NamesOf<api.RunOptions>,
   value: { parse: true, signal: true } satisfies NamesOf<api.ValueOptions<unknown>>,
   drain: { waitMs: true },

@@ -208,14 +208,16 @@ export class Balancing {
     const { pick, result, latencyMs, heldMs, nowMs } = outcome;
     const { load, instance } = pick;
     const isSlower = !(latencyMs < load.latency.at(nowMs));
-    if (result === 'ok' || (result === 'error' && isSlower)) load.latency.add(latencyMs, nowMs);
-    this.#health.end(instance.id, result, heldMs, nowMs);
+    const forHealth = result === 'client_error' ? 'ok' : result;
+    if (forHealth === 'ok' || (forHealth === 'error' && isSlower))
+      load.latency.add(latencyMs, nowMs);
+    this.#health.end(instance.id, forHealth, heldMs, nowMs);
     this.#arm();
-    if (result !== 'cancelled') this.#count(pick, latencyMs, result === 'error');
+    if (result !== 'cancelled') this.#count(pick, latencyMs, result);
     this.calls.ended(outcome);
   }
 
-  #count({ load, instance }: Pick, latencyMs: number, hasFailed: boolean): void {
+  #count({ load, instance }: Pick, latencyMs: number, result: api.CallResult): void {
     load.times ??= new CallTimes();
     const { times } = load;
     const { split } = this.#terms;
@@ -224,7 +226,8 @@ export class Balancing {
       const stage = split === undefined ? '' : stageOf(split);
       this.#host.counted({ id: instance.id, split: stage, isNew, times });
     }
-    times.add(latencyMs, hasFailed);
+    const hasFailed = result === 'error';
+    times.add(latencyMs, hasFailed, result === 'client_error');
     if (hasFailed && isNew) this.#host.failed();
   }
 

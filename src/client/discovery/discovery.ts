@@ -129,7 +129,7 @@ export class ServiceDiscovery implements api.Discovery {
     return this.#balancing.avoid(id);
   }
 
-  run<T>(fn: RunFunction<T>, options?: api.RunOptions): Promise<T> {
+  run<T>(fn: RunFunction<T>, options?: api.RunOptions<T>): Promise<T> {
     const { time } = this.#host;
     const { attemptsMax } = this.#balancing;
     const acquire = (wanted: api.AcquireOptions): api.Picked => this.acquire(wanted);

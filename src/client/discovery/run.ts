@@ -8,6 +8,7 @@ import {
   limitIn,
   nameLimit,
   resultOf,
+  resultOfValue,
   wasLastAttempt,
   wasRefused,
 } from '../../types/call-errors.js';
@@ -36,32 +37,33 @@ export interface RunHost {
 export async function runPicked<T>(
   host: RunHost,
   fn: RunFunction<T>,
-  options: RunOptions = {},
+  options: RunOptions<T> = {},
 ): Promise<T> {
   checkRun(fn, options);
   return new Call(host, fn, options).run();
 }
 
-function checkRun(fn: unknown, options: RunOptions): void {
+function checkRun<T>(fn: unknown, options: RunOptions<T>): void {
   checkOptions('run', options);
-  const { timeoutMs, attemptTimeoutMs, isFailure } = options;
+  const { timeoutMs, attemptTimeoutMs } = options;
   if (timeoutMs !== undefined) checkTimeout(timeoutMs);
   if (attemptTimeoutMs !== undefined) checkTimeout(attemptTimeoutMs);
   checkSignal(options.signal);
-  check('isFailure', isFailure === undefined || typeof isFailure === 'function', 'a function');
+  for (const name of ['isFailure', 'isFailureResponse'] as const)
+    check(name, options[name] === undefined || typeof options[name] === 'function', 'a function');
   checkWork('fn', fn);
 }
 
 class Call<T> {
   readonly #host: RunHost;
   readonly #fn: RunFunction<T>;
-  readonly #options: RunOptions;
+  readonly #options: RunOptions<T>;
   readonly #limit: Limit;
   readonly #exclude: string[];
   /** Attempts that have reached nobody. */
   #refused = 0;
 
-  constructor(host: RunHost, fn: RunFunction<T>, options: RunOptions) {
+  constructor(host: RunHost, fn: RunFunction<T>, options: RunOptions<T>) {
     this.#host = host;
     this.#fn = fn;
     this.#options = options;
@@ -81,14 +83,18 @@ class Call<T> {
   async #run(): Promise<T> {
     let picked = this.#acquire(1);
     for (let attempt = 1; ; attempt++) {
+      let value: T;
       try {
-        return await this.#try(picked, attempt);
+        value = await this.#try(picked, attempt);
       } catch (error) {
-        const failure = { error, result: this.#report(picked, error) };
+        const failure = { error, result: report(picked, () => this.#judge(error)) };
         const next = await this.#another(picked.instance, failure, attempt);
         if (next === undefined) throw this.#limit.wasGivenUp ? this.#limit.signal.reason : error;
         picked = next;
+        continue;
       }
+      report(picked, () => resultOfValue(value, this.#options.isFailureResponse));
+      return value;
     }
   }
 
@@ -100,22 +106,9 @@ class Call<T> {
     const limit = own ?? this.#limit;
     try {
       const called = call(this.#fn, picked.instance, { signal: limit.signal, attempt });
-      const result = await limit.race(called);
-      picked.report('ok');
-      return result;
+      return await limit.race(called);
     } finally {
       own?.release();
-    }
-  }
-
-  #report(picked: Picked, error: unknown): CallResult {
-    try {
-      const result = this.#judge(error);
-      picked.report(result);
-      return result;
-    } finally {
-      // The caller's own judge may have thrown.
-      picked[Symbol.dispose]();
     }
   }
 
@@ -123,10 +116,7 @@ class Call<T> {
   #judge(error: unknown): CallResult {
     if (this.#limit.wasGivenUp) return 'cancelled';
     if (this.#limit.signal.aborted) return 'error';
-    const { isFailure } = this.#options;
-    const result = resultOf(error);
-    if (result === 'cancelled' || isFailure === undefined) return result;
-    return isFailure(error) ? 'error' : 'ok';
+    return resultOf(error, this.#options.isFailure);
   }
 
   /** Where to try again; undefined when it must not be, or when there is nowhere. */
@@ -162,6 +152,17 @@ class Call<T> {
     const { key, role, tags } = this.#options;
     const exclude = this.#exclude;
     return this.#host.acquire({ exclude, key, role, tags, attempt, repeated });
+  }
+}
+
+/** Ends the pick even if `classify`, which runs the application's predicate, throws. */
+function report(picked: Picked, classify: () => CallResult): CallResult {
+  try {
+    const result = classify();
+    picked.report(result);
+    return result;
+  } finally {
+    picked[Symbol.dispose]();
   }
 }
 

@@ -7,7 +7,6 @@ import * as ours from '@grpc/grpc-js';
 import type { Client, DiscoverOptions, Discovery, PickOptions } from '../../client/index.js';
 import { effectiveEndpoints } from '../../roll/routing.js';
 import { splitOf } from '../../roll/split.js';
-import { isGrpcFault } from '../../types/call-errors.js';
 import { RollcallError } from '../../types/errors.js';
 import { checkNames, type NamesOf } from '../../types/options.js';
 import { createHealthWatches, type HealthOptions } from './health.js';
@@ -67,7 +66,7 @@ const SCHEME_FORM = /^[A-Za-z][A-Za-z0-9+.-]*$/;
 export function installResolver(client: Client, options: ResolverOptions = {}): void {
   checkNames('installResolver', options, NAMES);
   const { scheme = SCHEME, health = false, balancer, balancing } = options;
-  const { pick = () => ({}), isFailure = isGrpcFault, onView = () => {} } = options;
+  const { pick = () => ({}), isFailure, onView = () => {} } = options;
   if (!SCHEME_FORM.test(scheme)) throw new TypeError(`"${scheme}" is no scheme of a URI`);
   const grpc = grpcJsOf(options.grpc ?? ours);
   const asked = health === true ? {} : health;

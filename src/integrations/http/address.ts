@@ -33,9 +33,6 @@ export function stayOf(instance: Instance): string {
   return JSON.stringify([isSecure, authority, cluster, createRevision, ordinal, tags.role ?? '']);
 }
 
-/** As Envoy and others have it: what the server could not do. */
-export const isServerError = (statusCode: number): boolean => statusCode >= 500;
-
 /** Whether its sockets are kept for further requests. */
 export function isOpenFor(instance: Instance): boolean {
   return isRoutable(instance) || instance.state === 'STARTING';

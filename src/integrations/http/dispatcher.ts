@@ -6,12 +6,12 @@
 import { type Duplex, Readable } from 'node:stream';
 import { Agent, Dispatcher, EnvHttpProxyAgent, errors, type Pool } from 'undici';
 import type { CallResult, Client, Discovery, Picked, PickOptions } from '../../client/index.js';
-import { limitIn, nameLimit, wasLastAttempt } from '../../types/call-errors.js';
+import { limitIn, nameLimit, resultOfStatus, wasLastAttempt } from '../../types/call-errors.js';
 import { DISPATCHER_SERVICES_MAX } from '../../types/client-limits.js';
 import { isTimeout } from '../../types/errors.js';
 import { checkNames, type NamesOf } from '../../types/options.js';
 import { Recent } from '../../types/recent.js';
-import { httpAddressOf, isServerError, locationFor, relocated } from './address.js';
+import { httpAddressOf, locationFor, relocated } from './address.js';
 import { ServicePools } from './pools.js';
 
 type Request = Dispatcher.DispatchOptions;
@@ -86,7 +86,7 @@ export class RollDispatcher extends Dispatcher {
   }
 
   #dispatchTo(name: string, request: Request, handler: Dispatcher.DispatchHandler): boolean {
-    const { pick, isFailure = isServerError, attemptsMax = ATTEMPTS_MAX } = this.#options;
+    const { pick, isFailure, attemptsMax = ATTEMPTS_MAX } = this.#options;
     const { attemptTimeoutMs } = this.#options;
     const service = this.#serviceFor(name);
     if (service instanceof Error) return refuse(handler, service);
@@ -222,7 +222,7 @@ interface ExchangeHost {
   readonly service: ServicePools;
   readonly attemptsMax: number;
   readonly attemptTimeoutMs: number | undefined;
-  readonly isFailure: (statusCode: number) => boolean;
+  readonly isFailure: ((statusCode: number) => boolean) | undefined;
 }
 
 interface Ask {
@@ -340,7 +340,7 @@ interface AttemptTerms {
   readonly handler: Handler;
   /** Of a redirect: as its caller has to follow it. */
   readonly locate: (location: string) => string;
-  readonly isFailure: (statusCode: number) => boolean;
+  readonly isFailure: ((statusCode: number) => boolean) | undefined;
   /** Of the instance. */
   readonly isFault: (failed: Failed) => boolean;
   readonly onFailed: (failed: Failed) => void;
@@ -385,7 +385,7 @@ class Attempt implements Handler {
     if (status >= 200) {
       this.#isAnswered = true;
       this.#latencyMs = performance.now() - this.#sentAtMs;
-      this.#result = isFailure(status) ? 'error' : 'ok';
+      this.#result = resultOfStatus(status, isFailure);
     }
     handler.onResponseStart?.(control, status, { ...headers, ...told }, message);
   }

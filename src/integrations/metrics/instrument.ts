@@ -306,7 +306,12 @@ function histogram({ buckets, sumUs, count }: CallTimes): readonly Sample[] {
  * Invariant: a call costs a few additions, and nothing here grows.
  */
 class Tally {
-  readonly requests: Record<api.CallResult, number> = { ok: 0, error: 0, cancelled: 0 };
+  readonly requests: Record<api.CallResult, number> = {
+    ok: 0,
+    client_error: 0,
+    error: 0,
+    cancelled: 0,
+  };
   readonly refused: Record<NonNullable<api.CallEvent['code']>, number> = {
     NO_INSTANCE: 0,
     OVERLOADED: 0,

@@ -30,7 +30,7 @@ export function trace(discovery: Discovery, options: TraceOptions = {}): Discove
   }
   checkNames('trace', options, { tracer: true });
   const { tracer = api.getTracer('rollcall') } = options;
-  return async <T>(fn: Call<T>, runOptions?: RunOptions): Promise<T> => {
+  return async <T>(fn: Call<T>, runOptions?: RunOptions<T>): Promise<T> => {
     const attempt: Call<T> = (instance, run) =>
       tracer.startActiveSpan(discovery.service, optionsOf(instance, run), (span) =>
         inSpan(span, run.signal, () => fn(instance, run)),

@@ -99,5 +99,20 @@ test('a 404 that a client throws is an answer, and is not asked for again', asyn
   for (let i = 0; i < 5; i++) {
     await expect(runPicked(host, ask, { idempotent: true })).rejects.toThrow('no');
   }
-  expect(results).toEqual(['i0 ok', 'i1 ok', 'i2 ok', 'i3 ok', 'i4 ok']);
+  expect(results).toEqual([0, 1, 2, 3, 4].map((i) => `i${i} client_error`));
+});
+
+test.each([
+  [500, 5],
+  [404, 20],
+])('an instance whose responses have status %i gets %i of 100 calls', async (status, expected) => {
+  const { host } = setUp();
+  let calls = 0;
+  for (let i = 0; i < 100; i++) {
+    const response = await runPicked(host, async ({ id }) => ({
+      status: id === 'i0' ? status : 200,
+    }));
+    if (response.status === status) calls++;
+  }
+  expect(calls).toBe(expected);
 });

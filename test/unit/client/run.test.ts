@@ -278,6 +278,34 @@ describe('what a call says of its instance', () => {
   });
 });
 
+describe('a value that the function returns', () => {
+  test('counts as a failure with status 500, and is returned unread and not retried', async () => {
+    const host = pool('a', 'b');
+    const response = await runPicked(host, async () => new Response('sorry', { status: 500 }), {
+      idempotent: true,
+    });
+    expect([host.results, await response.text()]).toEqual([['a error'], 'sorry']);
+  });
+
+  test('is classified by isFailureResponse, not by isFailure', async () => {
+    const host = pool('a');
+    await runPicked(host, async () => ({ status: 500 }), { isFailureResponse: () => false });
+    await runPicked(host, async () => 'busy', { isFailureResponse: (text) => text === 'busy' });
+    await runPicked(host, async () => ({ status: 200 }), { isFailure: () => true });
+    expect(host.results).toEqual(['a ok', 'a error', 'a ok']);
+  });
+
+  test('ends the call without a retry when isFailureResponse throws', async () => {
+    const host = pool('a', 'b');
+    const isFailureResponse = () => {
+      throw new Error('bad predicate');
+    };
+    const call = runPicked(host, async () => 1, { isFailureResponse, idempotent: true });
+    await expect(call).rejects.toThrow('bad predicate');
+    expect([host.results, host.active()]).toEqual([['a cancelled'], [0, 0]]);
+  });
+});
+
 describe('the buffer of a watch', () => {
   const live = { type: 'live', revision: 1 } as const;
 

@@ -1,6 +1,13 @@
 /** What errors say, in the forms that Node, its libraries and grpc-js give them. */
 import { describe, expect, test } from 'vitest';
-import { limitIn, nameLimit, resultOf, wasRefused } from '../../../src/types/call-errors.js';
+import {
+  limitIn,
+  nameLimit,
+  resultOf,
+  resultOfGrpcStatus,
+  resultOfValue,
+  wasRefused,
+} from '../../../src/types/call-errors.js';
 
 const emfile = { code: 'EMFILE', syscall: 'connect', port: 80 };
 const late = { name: 'TimeoutError', code: 23 };
@@ -36,17 +43,21 @@ describe('of the instance an error says', () => {
     [
       '404 of axios',
       { name: 'AxiosError', code: 'ERR_BAD_REQUEST', response: { status: 404 } },
-      'ok',
+      'client_error',
     ],
-    ['404 of got', { name: 'HTTPError', response: { statusCode: 404 } }, 'ok'],
-    ['404 of undici', { code: 'UND_ERR_RESPONSE', statusCode: 404 }, 'ok'],
-    ['404 of superagent', { status: 404 }, 'ok'],
-    ['404, wrapped', { message: 'no such order', cause: { response: { status: 404 } } }, 'ok'],
+    ['404 of got', { name: 'HTTPError', response: { statusCode: 404 } }, 'client_error'],
+    ['404 of undici', { code: 'UND_ERR_RESPONSE', statusCode: 404 }, 'client_error'],
+    ['404 of superagent', { status: 404 }, 'client_error'],
+    [
+      '404, wrapped',
+      { message: 'no such order', cause: { response: { status: 404 } } },
+      'client_error',
+    ],
     ['304 of axios', { code: 'ERR_BAD_RESPONSE', response: { status: 304 } }, 'ok'],
-    ['429', { status: 429 }, 'ok'],
+    ['429', { status: 429 }, 'client_error'],
     ['503', { response: { status: 503 } }, 'error'],
     ['an answer that broke off', { code: 'ECONNRESET', response: { statusCode: 200 } }, 'error'],
-    ['NOT_FOUND', { code: 5, details: 'no order', metadata }, 'ok'],
+    ['NOT_FOUND', { code: 5, details: 'no order', metadata }, 'client_error'],
     ['UNAVAILABLE', { code: 14, details: 'Connection dropped', metadata }, 'error'],
     ['DEADLINE_EXCEEDED', { code: 4, details: 'Deadline exceeded', metadata }, 'error'],
 
@@ -60,6 +71,61 @@ describe('of the instance an error says', () => {
   ])('%s', (_, error, expected) => {
     expect(resultOf(error)).toBe(expected);
   });
+});
+
+const throwing = (name: string, others = {}): object =>
+  Object.defineProperty({ ...others }, name, {
+    get() {
+      throw new Error(`${name} is not readable`);
+    },
+  });
+
+test.each([
+  ['status', { statusCode: 404 }, 'client_error'],
+  ['response', { status: 404 }, 'client_error'],
+  ['code', {}, 'error'],
+  ['cause', {}, 'error'],
+])(
+  'an error whose getter for %s throws is classified by its other fields',
+  (name, others, result) => {
+    expect(resultOf(throwing(name, others))).toBe(result);
+  },
+);
+
+test.each<[string, unknown, string]>([
+  ['a 500 response', new Response('', { status: 500 }), 'error'],
+  ['statusCode 503', { statusCode: 503 }, 'error'],
+  ['status 499', { status: 499 }, 'client_error'],
+  ['status 400', { status: 400 }, 'client_error'],
+  ['status 399', { status: 399 }, 'ok'],
+  ['a status that is text', { status: '500' }, 'ok'],
+  ['a text status beside a statusCode', { status: 'failed', statusCode: 500 }, 'error'],
+  ['a nested status', { response: { status: 500 }, cause: { status: 500 } }, 'ok'],
+  ['a getter that throws', throwing('status'), 'ok'],
+  ['a number', 500, 'ok'],
+  ['null', null, 'ok'],
+  ['undefined', undefined, 'ok'],
+])('a returned value is classified by its own numeric status: %s', (_, value, result) => {
+  expect(resultOfValue(value)).toBe(result);
+});
+
+test('gRPC error statuses are client errors unless they are failures or CANCELLED', () => {
+  const codes = Array.from({ length: 17 }, (_, code) => code);
+  const having = (result: string) => codes.filter((code) => resultOfGrpcStatus(code) === result);
+  expect(having('ok')).toEqual([0]);
+  expect(having('error')).toEqual([2, 4, 13, 14, 15]);
+  expect(having('client_error')).toEqual([3, 5, 6, 7, 8, 9, 10, 11, 12, 16]);
+});
+
+test('a predicate decides what is a failure, and a 4xx that it accepts stays a client error', () => {
+  const classifiers = [resultOf, resultOfValue<unknown>];
+  for (const classify of classifiers) {
+    expect(classify({ status: 404 }, () => true)).toBe('error');
+    expect(classify({ status: 404 }, () => false)).toBe('client_error');
+    expect(classify({ status: 503 }, () => false)).toBe('ok');
+  }
+  expect(resultOfGrpcStatus(5, () => true)).toBe('error');
+  expect(resultOfGrpcStatus(14, () => false)).toBe('ok');
 });
 
 describe('a limit of the caller', () => {

@@ -64,6 +64,7 @@ test.each<[string, Partial<CallTimesRow>]>([
   ['steps that fall', { steps: [18, 1, 14, 1] }],
   ['more than anybody makes', { steps: [18, 1_001] }],
   ['more failures than calls', { failures: 3 }],
+  ['more failures and client errors than calls', { clientErrors: 2 }],
   ['a sum below the longest', { sumUs: 1_999 }],
   ['a sum above what the longest allows', { sumUs: 4_001 }],
   ['a longest that is in no step', { maxUs: 3_000 }],

@@ -3,10 +3,12 @@
  * told to the view. Invariant: who has no connection is picked only when nobody else may be, and a retry goes to
  * another instance while there is one.
  */
+
 import type { experimental, Metadata } from '@grpc/grpc-js';
 import type * as api from '../../../client/index.js';
 import { route } from '../../../roll/routing.js';
 import { splitOf } from '../../../roll/split.js';
+import { resultOfGrpcStatus } from '../../../types/call-errors.js';
 import { isRollcallError } from '../../../types/errors.js';
 import type { GrpcJs } from '../rolls.js';
 
@@ -18,7 +20,7 @@ export interface PolicyTerms {
   readonly view: api.Discovery;
   readonly pick: (metadata: Metadata) => api.PickOptions;
   /** Which statuses count against an instance. */
-  readonly isFailure: (code: number) => boolean;
+  readonly isFailure: ((code: number) => boolean) | undefined;
 }
 
 /** A connection to one instance, or the attempt to have one. */
@@ -152,7 +154,7 @@ export class RollPicker implements experimental.Picker {
       onCallStarted: () => this.#unbegun.begun(picked),
       onCallEnded: (code: number) => {
         try {
-          picked.report(resultOf(code, isFailure));
+          picked.report(resultOfGrpcStatus(code, isFailure));
         } finally {
           // The caller's own judge may have thrown.
           picked[Symbol.dispose]();
@@ -172,13 +174,6 @@ export class RollPicker implements experimental.Picker {
       onCallEnded: null,
     };
   }
-}
-
-const CANCELLED = 1;
-
-function resultOf(code: number, isFailure: (code: number) => boolean): api.CallResult {
-  if (code === CANCELLED) return 'cancelled';
-  return isFailure(code) ? 'error' : 'ok';
 }
 
 /** Credentials of a call may take a while. */

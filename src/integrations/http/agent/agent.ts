@@ -14,17 +14,10 @@ import { connect as connectTcp, isIP, type NetConnectOpts } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import type * as api from '../../../client/index.js';
-import { nameLimit, resultOf, wasLate } from '../../../types/call-errors.js';
+import { nameLimit, resultOf, resultOfStatus, wasLate } from '../../../types/call-errors.js';
 import { REDIRECT_HOSTS_MAX } from '../../../types/client-limits.js';
 import { Recent } from '../../../types/recent.js';
-import {
-  httpAddressOf,
-  isOpenFor,
-  isServerError,
-  locationFor,
-  relocated,
-  stayOf,
-} from '../address.js';
+import { httpAddressOf, isOpenFor, locationFor, relocated, stayOf } from '../address.js';
 
 /** Of an agent: those of `http.Agent`, and what TLS needs where instances speak it. */
 export interface AgentOptions extends BaseOptions, Pick<ConnectionOptions, 'ca' | 'cert' | 'key'> {
@@ -51,7 +44,7 @@ export class RollAgent extends Agent implements NodeAgent {
   readonly protocol = undefined;
   readonly #discovery: api.Discovery;
   readonly #pick: (request: ClientRequest) => api.PickOptions;
-  readonly #isFailure: (statusCode: number) => boolean;
+  readonly #isFailure: AgentOptions['isFailure'];
   readonly #stayOf = new WeakMap<object, string>();
   readonly #elsewhere = new Elsewhere();
   readonly #subscription: Disposable;
@@ -61,7 +54,7 @@ export class RollAgent extends Agent implements NodeAgent {
     super({ keepAlive: true, ...options });
     this.#discovery = discovery;
     this.#pick = pick ?? (() => ({}));
-    this.#isFailure = isFailure ?? isServerError;
+    this.#isFailure = isFailure;
     this.#subscription = discovery.subscribe((set) => this.#onSet(set));
   }
 
@@ -220,7 +213,7 @@ function hostOf(location: string): string | undefined {
 function reportAtEnd(
   request: ClientRequest,
   picked: api.Picked,
-  isFailure: (statusCode: number) => boolean,
+  isFailure: AgentOptions['isFailure'],
 ): void {
   const beganAtMs = performance.now();
   let latencyMs: number | undefined;
@@ -261,10 +254,10 @@ function reportAtEnd(
 /** No answer and no error: it was upgraded. An answer that broke off by itself has an error. */
 function judge(
   answer: IncomingMessage | undefined,
-  isFailure: (statusCode: number) => boolean,
+  isFailure: AgentOptions['isFailure'],
 ): api.CallResult {
   if (answer === undefined) return 'ok';
-  if (isFailure(answer.statusCode ?? 0)) return 'error';
-  if (answer.complete) return 'ok';
+  const result = resultOfStatus(answer.statusCode ?? 0, isFailure);
+  if (result === 'error' || answer.complete) return result;
   return answer.errored === null ? 'cancelled' : 'error';
 }

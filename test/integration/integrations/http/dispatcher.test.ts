@@ -211,7 +211,7 @@ describe('reporting', () => {
       await ask(strict);
     }
     const results = reports.map(({ result }) => result);
-    expect(results).toEqual(['ok', 'ok', 'ok', 'error', 'error', 'ok']);
+    expect(results).toEqual(['ok', 'ok', 'client_error', 'error', 'error', 'ok']);
   });
 
   test('a request is under way until its body has ended; the latency is that of its head', async () => {
