@@ -35,9 +35,10 @@ export async function callsFor(
 }
 
 function pageFrom(answer: wire.CallsResponse): CallsPage {
-  const { services, instances, minutes, split } = answer;
+  const { services, instances, minutes, split, deniedReports } = answer;
   return {
     split,
+    deniedReports,
     reports: answer.reports.map(splitReportFrom),
     services: services.map(figuresFrom),
     instances: instances.map(figuresFrom),
@@ -64,16 +65,20 @@ export function sumOf(pages: readonly CallsPage[]): CallsPage {
 }
 
 /** Of members that have the same share in force as the first. */
-function reportsOf(pages: readonly CallsPage[]): Pick<CallsPage, 'split' | 'reports'> {
+function reportsOf(
+  pages: readonly CallsPage[],
+): Pick<CallsPage, 'split' | 'reports' | 'deniedReports'> {
   const split = pages[0]?.split ?? '';
   const sums = new Map<number, SplitReport>();
-  for (const report of pages.flatMap((page) => (page.split === split ? page.reports : []))) {
+  const current = pages.filter((page) => page.split === split);
+  for (const report of current.flatMap(({ reports }) => reports)) {
     const found = sums.get(report.who);
     const add = (side: 'old' | 'new') =>
       faredOf(report[side].times, found?.[side].times ?? NO_CALLS);
     sums.set(report.who, { who: report.who, old: add('old'), new: add('new') });
   }
-  return { split, reports: [...sums.values()] };
+  const deniedReports = current.reduce((sum, page) => sum + page.deniedReports, 0);
+  return { split, reports: [...sums.values()], deniedReports };
 }
 
 interface Summed extends CallsFigures {
@@ -93,7 +98,7 @@ function summed(rows: readonly CallsFigures[]): Summed[] {
 }
 
 function shown(
-  { services, instances, minutes, split, reports }: CallsPage,
+  { services, instances, minutes, split, reports, deniedReports }: CallsPage,
   silent: readonly string[],
 ): Outgoing<wire.CallsResponse> {
   return {
@@ -102,6 +107,7 @@ function shown(
     minutes: minutes.map(rowOf),
     silent,
     split,
+    deniedReports,
     reports: reports.map(({ who, old, new: fresh }) => ({
       who,
       oldVersion: old.times,

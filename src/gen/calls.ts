@@ -80,4 +80,6 @@ export interface CallsResponse {
   /** Of the service that was asked for, where it is split: the seed and the weight, as "x7f3/5", and what was reported under them. */
   readonly split: string;
   readonly reports: readonly SplitCalls[];
+  /** Reports under that split that were ignored because their senders lack the `report` permission. */
+  readonly deniedReports: number;
 }

@@ -279,6 +279,7 @@ message CallsResponse {
   repeated string silent = 4;
   string split = 5;
   repeated SplitCalls reports = 6;
+  uint64 denied_reports = 7;
 }
 `,
   'rollcall/v1/catalog.proto': `

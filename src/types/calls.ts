@@ -72,4 +72,6 @@ export interface CallsPage {
   /** The present share of the service that was asked for, and what was reported under it; empty: it is not split. */
   readonly split: string;
   readonly reports: readonly SplitReport[];
+  /** Reports under that split that were ignored because their senders lack `report`. */
+  readonly deniedReports: number;
 }

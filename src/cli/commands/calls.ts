@@ -1,5 +1,11 @@
 /** `rollcall calls [SERVICE]`: how calls go, as callers see it: of all services, or of the instances of one. */
-import type { CallFigures, InstanceCalls, ServiceCalls, SplitCalls } from '../../client/index.js';
+import type {
+  CallFigures,
+  Calls,
+  InstanceCalls,
+  ServiceCalls,
+  SplitCalls,
+} from '../../client/index.js';
 import { sumOf } from '../../roll/rollout.js';
 import { count, describeDuration } from '../../words/sizes.js';
 import type { Command, Flags } from '../context.js';
@@ -55,6 +61,7 @@ export function addCalls(program: Command): void {
       const row = (each: object): object => each;
       if (service === undefined)
         return printRows(calls.services, output, { row, columns: SERVICES });
+      noteDeniedReports(service, calls);
       if (calls.services.length === 0) await hintService(client, service);
       await printRows(calls.instances, output, { row, columns: INSTANCES });
       if (isDataFormat(output)) return;
@@ -66,6 +73,14 @@ export function addCalls(program: Command): void {
       ['web', 'which instance fails, or is slow'],
       ['--since 5m -o json', 'one JSON array'],
     ]);
+}
+
+export function noteDeniedReports(service: string, { deniedReports }: Calls): void {
+  if (deniedReports === 0) return;
+  const ignored = `ignored ${count(deniedReports, 'call report')} since the split was last changed`;
+  note(
+    `${ignored}: the callers lack "report ${service}". Grant it to those that you trust; the members log who they are (access.refused)`,
+  );
 }
 
 /** Under the present share alone: what was before says nothing of it. */

@@ -17,6 +17,7 @@ import { isDataFormat, parseName } from '../parse.js';
 import { alter, back, begin, conduct, known, rolloutLock, to } from '../rollout/act.js';
 import { requireSettings } from '../settings.js';
 import { untilSignal } from '../wrapped/signals.js';
+import { noteDeniedReports } from './calls.js';
 import { deniedIdentity, holderOf, lockFailure } from './lock.js';
 import { parseVersion } from './split.js';
 
@@ -65,6 +66,7 @@ export function addRollout(program: Command): void {
         client.calls(service),
         holderOf(client, rolloutLock(service)),
       ]);
+      noteDeniedReports(service, calls);
       const rollout = known(service, settings);
       const reports = calls.split === stageOf(rollout.split) ? calls.reports : [];
       const judged = judge(reports, rollout.usual);

@@ -320,6 +320,7 @@ export async function readCalls(
     silent: found.silent,
     split: found.split,
     reports: found.reports.map(splitReportFrom),
+    deniedReports: found.deniedReports,
   };
 }
 

@@ -61,4 +61,6 @@ export interface Calls {
   readonly split: string;
   /** What was reported since they were last changed, of both versions. */
   readonly reports: readonly SplitCalls[];
+  /** Reports under that split that were ignored because their senders lack `report`. */
+  readonly deniedReports: number;
 }

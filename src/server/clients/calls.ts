@@ -16,7 +16,6 @@ import {
   type CallsQuestion,
   faredOf,
   type ServiceReport,
-  type SplitReport,
 } from '../../types/calls.js';
 import { hash32 } from '../../types/hash.js';
 import {
@@ -54,7 +53,14 @@ interface Speaker {
   readonly root: string;
 }
 
-const NONE: CallsPage = { services: [], instances: [], minutes: [], split: '', reports: [] };
+const NONE: CallsPage = {
+  services: [],
+  instances: [],
+  minutes: [],
+  split: '',
+  reports: [],
+  deniedReports: 0,
+};
 
 interface Service {
   readonly times: CallTimes;
@@ -100,7 +106,8 @@ export class Calls {
     for (const report of services) {
       const full = fullName(speaker.root, report.service);
       const isAdded =
-        this.#mayReport(speaker, full) && this.#add(minute, speaker, full, report.instances);
+        this.#authorize(speaker, full, report) &&
+        this.#add(minute, speaker, full, report.instances);
       if (!isAdded || !this.#split.add(full, speaker, report)) isWhole = false;
       if (isAdded && reporter.isFirst(minute.number, full)) minute.services.get(full)!.callers++;
     }
@@ -180,10 +187,14 @@ export class Calls {
     return this.#minutes.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  #mayReport({ identities }: Speaker, full: string): boolean {
+  /** The gate logs a denial; that of a split service is also counted, for `rollout status`. */
+  #authorize({ identities }: Speaker, full: string, report: ServiceReport): boolean {
     const path = servicePath(full);
     const isKnown = this.#totals.has(full) || this.#ports.state.tree.stat(path) !== undefined;
-    return isKnown && this.#ports.gate.problem(identities, 'report', path) === undefined;
+    if (!isKnown) return false;
+    if (this.#ports.gate.problem(identities, 'report', path) === undefined) return true;
+    this.#split.countDenied(full, report);
+    return false;
   }
 
   #add(
@@ -236,6 +247,7 @@ export class Calls {
         this.#totals.delete(full);
         this.#split.drop(full);
       }
+    this.#split.prune();
     return minute;
   }
 
@@ -398,6 +410,7 @@ function isSensible(services: readonly ServiceReport[]): boolean {
 
 interface Told {
   readonly split: string;
+  deniedReports: number;
   readonly reports: Map<number, { readonly old: CallTimes; readonly new: CallTimes }>;
 }
 
@@ -442,11 +455,18 @@ class SplitCalls {
     return shownBy(rights.grantees(identities, 'report', servicePath(full))) ?? ANYBODY;
   }
 
-  of(full: string): { readonly split: string; readonly reports: readonly SplitReport[] } {
-    const { split, reports } = this.#toldOf(full) ?? { split: '', reports: [] };
+  countDenied(full: string, { split }: ServiceReport): void {
+    const told = split ? this.#toldOf(full) : undefined;
+    if (told !== undefined && told.split === split) told.deniedReports++;
+  }
+
+  of(full: string): Pick<CallsPage, 'split' | 'reports' | 'deniedReports'> {
+    const told = this.#toldOf(full);
+    const { split, deniedReports } = told ?? NONE;
     return {
       split,
-      reports: [...reports].map(([who, sides]) => ({
+      deniedReports,
+      reports: [...(told?.reports ?? [])].map(([who, sides]) => ({
         who,
         old: faredOf(sides.old),
         new: faredOf(sides.new),
@@ -464,9 +484,14 @@ class SplitCalls {
     const stage = stageOf(split);
     const found = this.#services.get(full);
     if (found?.split === stage) return found;
-    const told = { split: stage, reports: new Map() };
+    const told = { split: stage, deniedReports: 0, reports: new Map() };
     this.#services.set(full, told);
     return told;
+  }
+
+  /** Drops the entries of services that are no longer split. */
+  prune(): void {
+    for (const full of this.#services.keys()) this.#toldOf(full);
   }
 
   drop(full: string): void {

@@ -1,6 +1,7 @@
 /** Goal: whoever asks any member learns how all calls went, counted exactly, though each caller tells only one. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Calls, type Client, connect } from '../../../src/client/index.js';
+import { fieldsOf } from '../../../src/roll/split.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 
 let cluster: TestCluster;
@@ -58,4 +59,21 @@ test('a thousand calls of three callers are counted exactly, and told by any mem
   expect(sum(minutes)).toBe(1_000);
   expect(silent).toEqual([]);
   expect((await client.calls()).services).toEqual(services);
+});
+
+test('statuses returned to `run` reach the split reports as failures and client errors', async () => {
+  await client.register('shop', { address: '127.0.0.1', port: 80 }, { tags: { version: '8' } });
+  const split = { tag: 'version', value: '8', weight: 100, seed: 'x' };
+  await client.admin.setService('shop', { fields: fieldsOf(split) });
+  const caller = connect(cluster.members[1]!.endpoint, { tls: false, learnMembers: false });
+  const shop = await caller.discover('shop').ready();
+  for (const status of [200, 404, 401, 500])
+    await shop.run(async () => new Response('', { status }));
+  shop.acquire().report('client_error', 1_500);
+  await caller.close();
+  await expect
+    .poll(async () => (await client.calls('shop')).reports, { timeout: 10_000 })
+    .toMatchObject([
+      { new: { requests: 5, failures: 1, clientErrors: 3, times: { maxUs: 1_500_000 } } },
+    ]);
 });

@@ -39,7 +39,14 @@ export function memberWith(status: Partial<ServiceStatus>, listen = '127.0.0.1:0
     callers: () => {
       throw new Error('the HTTP door shows no callers');
     },
-    calls: () => ({ services: [], instances: [], minutes: [], split: '', reports: [] }),
+    calls: () => ({
+      services: [],
+      instances: [],
+      minutes: [],
+      split: '',
+      reports: [],
+      deniedReports: 0,
+    }),
     timeline: () => ({ since: 0, events: [] }),
     changeMembers: () => {},
     backup: () => {

@@ -170,7 +170,7 @@ test.each<[string, readonly ServiceReport[]]>([
   expect(setting.calls.figures).toEqual({ taken: 1, refused: 1 });
 });
 
-test('nobody reports on, or is told of, a service that he may not read', () => {
+test('an identity without grants for a service can neither report on it nor read its calls', () => {
   const setting = new Setting('web/a', 'pay/a');
   setting.hidden.add('ip:2 /services/pay');
   setting.caller('ip:2')(report('web/a', 1), report('pay/a', 1));

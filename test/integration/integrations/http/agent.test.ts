@@ -92,8 +92,10 @@ describe('reporting', () => {
     await ask(agent);
     status = 503;
     await ask(agent);
-    await until(() => reports.length === 2, 'both are reported');
-    expect(reports.map(({ result }) => result)).toEqual(['ok', 'error']);
+    status = 404;
+    await ask(agent);
+    await until(() => reports.length === 3, 'all are reported');
+    expect(reports.map(({ result }) => result)).toEqual(['ok', 'error', 'client_error']);
     expect(reports[0]!.latencyMs).toBeGreaterThan(0);
   });
 
