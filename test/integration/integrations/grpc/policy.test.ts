@@ -181,6 +181,18 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     expect(new Set(thrown)).toEqual(new Set([bad]));
   });
 
+  test('INVALID_ARGUMENT is reported as a client error', async () => {
+    const server = await serve('a');
+    const results: string[] = [];
+    const onView: ResolverOptions['onView'] = (made) =>
+      made.watchCalls(({ result }) => results.push(result));
+    const caller = await call(1, { onView });
+    server.fail(INVALID);
+    await expect(caller.who()).rejects.toMatchObject({ code: INVALID });
+    await until(() => results.includes('client_error'), 'it is reported');
+    expect(results).not.toContain('error');
+  });
+
   test('who is given the view sees each call', async () => {
     await serve('a');
     const results: string[] = [];

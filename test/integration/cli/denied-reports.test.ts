@@ -1,0 +1,39 @@
+/** Goal: an operator whose rollout gets no reports learns that the callers lack `report`. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { createProgram } from '../../../src/cli/program.js';
+import { begin } from '../../../src/cli/rollout/act.js';
+import { startTestCluster } from '../../../src/testing/index.js';
+import { mentioning } from '../../support/errors.js';
+
+test('`rollout status` and `calls` name the grant when reports of a read-only caller are ignored', async () => {
+  await using cluster = await startTestCluster();
+  const { access } = cluster.connect().admin;
+  const token = await access.createToken('ann', { roles: ['admin'] });
+  const reader = cluster.connect({ token: await access.createToken('bo', { roles: ['caller'] }) });
+  const admin = cluster.connect({ token });
+  await admin.admin.access.setMode('enforce', { acceptStrangersAsMembers: true });
+  for (const id of ['7', '8'])
+    await admin.register('web', { port: 80, address: '10.0.0.1' }, { id, tags: { version: id } });
+  await begin(admin, 'web', { version: 'version=8', steps: [5, 100], everyMs: 60_000 });
+
+  const web = await reader.discover('web').ready({ min: 2 });
+  web.acquire().report('error');
+  await reader.close();
+  await expect
+    .poll(() => admin.calls('web'), { timeout: 10_000 })
+    .toMatchObject({ services: [], reports: [], deniedReports: 1 });
+
+  vi.stubEnv('ROLLCALL_TOKEN', token);
+  vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  const notes = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => {
+    vi.restoreAllMocks();
+    vi.unstubAllEnvs();
+  });
+  for (const command of [['rollout', 'status'], ['calls']]) {
+    notes.mockClear();
+    const words = [...command, 'web', '--endpoints', cluster.members[0]!.endpoint];
+    await (await createProgram(words)).parseAsync(words, { from: 'user' });
+    expect(notes.mock.calls.join('')).toEqual(mentioning('1 call report', 'report web'));
+  }
+});
