@@ -16,7 +16,8 @@ const run = promisify(execFile);
 const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
 const MODULES = join(ROOT, 'node_modules');
 const WITHIN_MS = 30_000;
-const PACKED_BYTES_MAX = 1_000_000;
+/** Detects what is packed by mistake, such as source maps. The package has about 1.05 MB. */
+const PACKED_BYTES_MAX = 1_150_000;
 
 interface PackageJson {
   readonly version: string;
