@@ -27,6 +27,8 @@ const CONSTANT = new Set([
   'rollcall_shared_limit',
   'rollcall_build_info',
   'rollcall_cluster_info',
+  // Always 1: its labels change, which test/e2e/cli/service-health.test.ts checks.
+  'rollcall_service_health',
   'rollcall_connections_limit',
   'rollcall_pending_requests_limit',
   'rollcall_pending_bytes_limit',

@@ -88,15 +88,16 @@ describe('settings', () => {
   });
 });
 
-describe('a reader that stops reading', () => {
+// An instance with weight 0 moves the subscribers of its service to the shared effective view.
+describe.each([1, 0])('a reader that stops reading, with a lowest weight of %i', (lowest) => {
   it('is told of each instance once, without a snapshot, while others hear everything', async () => {
-    const service = 'slow';
+    const service = `slow-${lowest}`;
     const register = (weight: number) => {
       const tags = { note: 'x'.repeat(2_000) };
       const spec = { service, id: `i${weight % 10}`, port: 1, weight, tags };
       return harness.call(Catalog.Register, { ...spec, static: true, takeover: true });
     };
-    for (let i = 0; i < 10; i++) await register(i);
+    for (let i = lowest; i < lowest + 10; i++) await register(i);
     const slow = harness.follow(Catalog.Subscribe, { service });
     const fast = harness.follow(Catalog.Subscribe, { service });
     await settingsOf(slow);
@@ -155,6 +156,8 @@ async function registerMany(talk: Talk, service: string): Promise<void> {
 describe('a service of 20 000 instances', () => {
   it('goes through Subscribe, Instances and the SDK, and its end is one revision', async () => {
     const service = 'many';
+    // The member caches the services of earlier tests for a while, each with a watch.
+    const cached = harness.member.service.status().watches;
     const talk = harness.stream();
     // Nobody touches the session. If it expired, its instances would stay as suspects.
     const open = { secret: Buffer.alloc(16, 5), timeoutMs: SESSION_TIMEOUT_MS_MAX };
@@ -205,6 +208,6 @@ describe('a service of 20 000 instances', () => {
     await client.close();
     talk.cancel();
     roll.cancel();
-    await eventually(() => harness.member.service.status().watches === 0);
+    await eventually(() => harness.member.service.status().watches <= cached);
   });
 });
