@@ -47,16 +47,19 @@ export interface Problem {
   readonly title: ErrorCode;
   readonly detail: string;
   readonly code: ErrorCode;
+  /** Present only for errors that have a more specific cause than their code. */
+  readonly reason?: RollcallError['reason'];
   readonly outcome: FailureOutcome;
   readonly retryable: boolean;
   readonly remedy: string;
 }
 
 export function problemOf(error: RollcallError, as?: Status): Problem {
-  const { code, outcome, retryable } = error;
+  const { code, reason, outcome, retryable } = error;
   const status = as ?? STATUS[code] ?? 500;
   const remedy = REMEDIES[code] ?? (retryable ? AGAIN : 'see docs/errors.md');
-  return { status, title: code, detail: plainText(error), code, outcome, retryable, remedy };
+  const detail = plainText(error);
+  return { status, title: code, detail, code, ...(reason && { reason }), outcome, retryable, remedy };
 }
 
 /** `as`: where the code alone does not say enough. */

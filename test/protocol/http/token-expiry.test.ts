@@ -71,7 +71,9 @@ test.each([
     expect(await nextChange(long)).toMatchObject({ event: change!.event });
     expect(await http.ask(path, { headers: bearer('short') })).toMatchObject({
       status: 401,
-      body: { code: 'UNAUTHENTICATED' },
+      body: { code: 'UNAUTHENTICATED', reason: 'TOKEN_EXPIRED' },
     });
+    const unknown = await http.ask(path, { headers: bearer('unknown') });
+    expect([unknown.body.code, unknown.body.reason]).toEqual(['UNAUTHENTICATED', undefined]);
   },
 );

@@ -39,6 +39,10 @@ const PROBLEM: JsonSchema = {
     detail: { type: 'string', description: 'What is wrong.' },
     remedy: { type: 'string', description: 'What to do about it.' },
     code: { type: 'string', description: 'As in docs/errors.md.' },
+    reason: {
+      type: 'string',
+      description: 'A more specific cause, such as TOKEN_EXPIRED. Most errors have none.',
+    },
     outcome: {
       type: 'string',
       enum: ['not-applied', 'unknown'],
