@@ -17,7 +17,7 @@ import type {
   UpdateInstance,
 } from '../types/command.js';
 import { NO_INDEX, NO_SESSION } from '../types/ids.js';
-import { fullPath } from '../types/namespace.js';
+import { fullPath, rootAbove } from '../types/namespace.js';
 import { type AclEntry, PERMISSIONS_ALL } from '../types/node.js';
 import type { Refused } from '../types/outcome.js';
 import { parentPath } from '../types/path.js';
@@ -112,7 +112,20 @@ function checkProblem(path: string, work: Work): Refused | undefined {
 /** Clients of ZooKeeper register by making a node, and leave by deleting it. */
 export function changeProblem(operation: TreeOperation, work: Work): Refused | undefined {
   const refusal = lacking(work, 'write', placeOf(operation));
-  return refusal !== undefined && isRegistration(operation, work) ? undefined : refusal;
+  if (refusal === undefined) return undefined;
+  return isRegistration(operation, work) || createsAncestor(operation, work) ? undefined : refusal;
+}
+
+/**
+ * Whether the operation creates an empty ancestor of a path that the sender may write. Without
+ * this, `write /locks/web` would be useless until somebody else has created `/locks`.
+ */
+function createsAncestor(operation: TreeOperation, { state, envelope }: Work): boolean {
+  if (operation.kind !== 'create') return false;
+  const { path, acl } = operation;
+  if (path === rootAbove(path) || isInstancePath(path)) return false;
+  const isPlain = isEmptyPlace(operation) && acl.every(isForAll);
+  return isPlain && state.rights.mayWriteBelow(envelope.identities, path);
 }
 
 /** A numbered node stands beside the path that its name begins with, and may have any name there. */

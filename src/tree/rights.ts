@@ -21,7 +21,7 @@ import {
 } from '../types/access.js';
 import { RULES_MAX, STANDINGS_MAX } from '../types/limits.js';
 import { countsIn, rootAbove, rootOf, shownName, shownPath } from '../types/namespace.js';
-import { isWithin, ROOT } from '../types/path.js';
+import { isWithin, parentPath, ROOT } from '../types/path.js';
 import { mayHaveMore } from '../types/shares.js';
 import { type HeldGrant, RuleBook } from './rule-book.js';
 import type { TrackedRow, Tracker } from './tracked.js';
@@ -191,6 +191,16 @@ export class Rights {
       (grant) =>
         (grant.verb === 'register' || grant.verb === 'admin') &&
         (covers(grant, place) || isWithin(grant.path, place)),
+    );
+  }
+
+  /** Whether a write grant names a path below `path`, which cannot exist without that ancestor. */
+  mayWriteBelow(identities: readonly string[], path: string): boolean {
+    const [root, place] = [rootAbove(path), shownPath(path)];
+    return this.#standingOf(identities, root).some(
+      (grant) =>
+        (grant.verb === 'write' || grant.verb === 'admin') &&
+        isWithin(parentPath(grant.path) ?? ROOT, place),
     );
   }
 

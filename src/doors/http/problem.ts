@@ -59,7 +59,16 @@ export function problemOf(error: RollcallError, as?: Status): Problem {
   const status = as ?? STATUS[code] ?? 500;
   const remedy = REMEDIES[code] ?? (retryable ? AGAIN : 'see docs/errors.md');
   const detail = plainText(error);
-  return { status, title: code, detail, code, ...(reason && { reason }), outcome, retryable, remedy };
+  return {
+    status,
+    title: code,
+    detail,
+    code,
+    ...(reason && { reason }),
+    outcome,
+    retryable,
+    remedy,
+  };
 }
 
 /** `as`: where the code alone does not say enough. */

@@ -142,8 +142,8 @@ async function set(
 
 async function create(talking: Conversation, writing: Writing): Promise<Outgoing<wire.Stat>> {
   const { path, data, by, hasParents } = writing;
-  for (let tries = 1; ; tries++) {
-    const missing = hasParents ? await missingAbove(path, talking) : [];
+  let missing = hasParents ? await missingAbove(path, talking) : [];
+  for (let conflicts = 0; ; ) {
     const operations = [
       ...missing.map((above) => ({ create: { path: above } })),
       { create: { path, data } },
@@ -152,18 +152,27 @@ async function create(talking: Conversation, writing: Writing): Promise<Outgoing
       const { results } = await transact(talking, { path, seen: 'any', by, operations });
       return results!.at(-1)!.create!.stat!;
     } catch (error) {
+      const above = parentPath(missing[0] ?? path);
+      if (hasParents && isRollcallError(error, 'NO_PARENT') && above !== undefined) {
+        missing = [above, ...missing];
+        continue;
+      }
       const isCrossed = isRollcallError(error, 'NODE_EXISTS') && error.position !== missing.length;
-      if (!isCrossed || missing.length === 0 || tries === TRIES) throw error;
+      if (!isCrossed || missing.length === 0 || ++conflicts === TRIES) throw error;
+      missing = await missingAbove(path, talking);
     }
   }
 }
 
-/** From the top down. */
+/** The missing ancestors, top down. One that the client may not read is assumed to exist. */
 async function missingAbove(path: string, talking: Conversation): Promise<readonly string[]> {
   const missing: string[] = [];
   for (let above = parentPath(path); above !== undefined; above = parentPath(above)) {
-    const { node } = await talking.run(TREE.Get, messageOf('GetRequest', { path: above }));
-    if (node !== undefined) break;
+    const isMissing = await talking.run(TREE.Get, messageOf('GetRequest', { path: above })).then(
+      ({ node }) => node === undefined,
+      (error) => (isRollcallError(error, 'DENIED') ? false : Promise.reject(error)),
+    );
+    if (!isMissing) break;
     missing.unshift(above);
   }
   return missing;
