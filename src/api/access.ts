@@ -100,7 +100,7 @@ function removeRuleBody(
 function ruleFrom(message: wire.AccessRule | undefined): Rule | RollcallError {
   const kind = RULE_KINDS.find((known) => known === message?.kind);
   if (message === undefined || kind === undefined) return unknownKind(message?.kind ?? '');
-  const { grants, roles, hash, endsAt, issuer, audience, keys } = message;
+  const { grants, roles, hash, endsAt, ttlMs, issuer, audience, keys } = message;
   switch (kind) {
     case 'mode': {
       const mode = ACCESS_MODES.find((known) => known === message.mode);
@@ -115,7 +115,7 @@ function ruleFrom(message: wire.AccessRule | undefined): Rule | RollcallError {
     case 'issuer':
       return { kind, issuer, audience, keys };
     case 'token':
-      return { kind, roles, hash, endsAt, ...formerOf(message) };
+      return { kind, roles, hash, endsAt, ...(ttlMs > 0 && { ttlMs }), ...formerOf(message) };
     default:
       return unreachable(kind);
   }

@@ -263,7 +263,7 @@ export const CAUSES = {
   tokenEnded: {
     code: 'UNAUTHENTICATED',
     reason: 'TOKEN_EXPIRED',
-    remedy: 'an admin makes another with `rollcall access token create NAME --role ROLE`',
+    remedy: 'an admin makes another with `rollcall access token create NAME --replace`',
   },
   clientCertificateEnded: {
     code: 'UNAUTHENTICATED',

@@ -5,6 +5,7 @@ import {
   OWNER_TOKEN,
   type Rule,
   type RuleKind,
+  serviceOfRole,
   type TokenRule,
 } from '../types/access.js';
 import { parseIpRange } from '../types/address.js';
@@ -37,7 +38,7 @@ export const RULE: Field<Rule> = {
     mode: { mode: oneOf(...ACCESS_MODES) },
     role: { grants: TEXTS },
     holder: { roles: TEXTS },
-    token: { roles: TEXTS, ...PROOF, former: maybe(layout(PROOF)) },
+    token: { roles: TEXTS, ...PROOF, former: maybe(layout(PROOF)), ttlMs: maybe(COUNT) },
     issuer: { issuer: ANY_TEXT, audience: ANY_TEXT, keys: text(JWKS_BYTES_MAX) },
   }),
   problem: ruleProblem,
@@ -59,6 +60,8 @@ function ruleNameProblem(kind: RuleKind, name: string): string | undefined {
     default: {
       if (kind === 'token' && name === OWNER_TOKEN)
         return `a token called ${OWNER_TOKEN} lies in the data directory of each member: choose another name`;
+      if (kind === 'role' && serviceOfRole(name) !== undefined)
+        return `the role "${name}" is built in, as are all named service:NAME: choose another name`;
       if (kind === 'issuer' && name.includes(':'))
         return `the name of an issuer stands before a colon in "jwt:NAME:SUBJECT": leave out the one in "${name}"`;
       const problem = nameProblem(name);
@@ -101,15 +104,28 @@ function grantProblem(text: string): string | undefined {
 
 function rolesProblem(roles: readonly string[]): string | undefined {
   const wrong = roles.find((role) => nameProblem(role) !== undefined);
-  return listProblem('roles', roles) ?? (wrong && `"${wrong}" is no name of a role`);
+  return (
+    listProblem('roles', roles) ??
+    (wrong && `"${wrong}" is no name of a role`) ??
+    roles.map(validateServiceRole).find(isText)
+  );
 }
 
-function tokenProblem({ hash, endsAt, former }: TokenRule): string | undefined {
+/** The service name becomes part of grants, where `*` is a wildcard and a space a separator. */
+function validateServiceRole(role: string): string | undefined {
+  const service = serviceOfRole(role);
+  if (service === undefined) return undefined;
+  if (nameProblem(service) === undefined && !/[* ]/.test(service)) return undefined;
+  return `the role "${role}" must name one service, without * or spaces, as in service:web`;
+}
+
+function tokenProblem({ hash, endsAt, ttlMs, former }: TokenRule): string | undefined {
   if (!HASH.test(hash)) return 'the hash of a token must be SHA-256 in 64 hex digits';
   if (former !== undefined && former.hash !== '')
     return 'a token cannot name the hash of the former one: the cluster knows it';
   return (
     countProblem('the end of a token', endsAt) ??
+    countProblem('the TTL of a token', ttlMs ?? 0) ??
     countProblem('the end of the former token', former?.endsAt ?? 0)
   );
 }

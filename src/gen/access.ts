@@ -22,7 +22,7 @@ export interface AccessRule {
   readonly mode: string;
   /** Of a role: "VERB PLACE" each, such as "register web" or "read /config". */
   readonly grants: readonly string[];
-  /** Of a holder or token. */
+  /** Of a holder or token. The role service:NAME is built in for every service name. */
   readonly roles: readonly string[];
   /** Of a token: SHA-256 of its secret part, in hex. */
   readonly hash: string;
@@ -36,6 +36,11 @@ export interface AccessRule {
   readonly keys: string;
   /** Of a token in place of another: until when that one is good as well, milliseconds since 1970; 0: it ends at once. */
   readonly formerEndsAt: number;
+  /**
+   * The lifetime that a token was created with, which decides when the expiry warning begins. 0: it
+   * does not expire, or the lifetime is unknown.
+   */
+  readonly ttlMs: number;
 }
 
 export type RulesRequest = Readonly<Record<never, never>>;

@@ -257,7 +257,7 @@ export interface Departure {
   readonly member: string;
   /** An operator's name, or the new holder's address. */
   readonly who: string;
-  /** The operator's reason. */
+  /** The operator's reason, or "its token expired". */
   readonly why: string;
 }
 

@@ -150,6 +150,20 @@ export interface StatusResponse {
   readonly clients: number;
   /** Whether rules of access hold: open, report or enforce. */
   readonly accessMode: string;
+  /**
+   * Tokens that expire soon or have just expired, earliest first; at most 20. A client sees its own
+   * token, and those of the namespaces in which it has `operate /`.
+   */
+  readonly expiringTokens: readonly ExpiringToken[];
+  /** The number of such tokens that the client may see, including those beyond the first 20. */
+  readonly expiringTokenCount: number;
+}
+
+export interface ExpiringToken {
+  /** NAME, or NAMESPACE/NAME for a token of another namespace than the default. */
+  readonly name: string;
+  /** Milliseconds since 1970. */
+  readonly endsAt: number;
 }
 
 export type MembersRequest = Readonly<Record<never, never>>;

@@ -60,6 +60,7 @@ export interface Messages {
   EventsResponse: cluster.EventsResponse;
   ExamineRequest: cluster.ExamineRequest;
   ExamineResponse: cluster.ExamineResponse;
+  ExpiringToken: cluster.ExpiringToken;
   ExplainRequest: access.ExplainRequest;
   ExplainResponse: access.ExplainResponse;
   ForgetRequest: tree.ForgetRequest;

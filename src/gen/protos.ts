@@ -178,6 +178,7 @@ message AccessRule {
   string audience = 9;
   string keys = 10;
   uint64 former_ends_at = 11;
+  uint64 ttl_ms = 12;
 }
 message RulesRequest {}
 message RulesResponse {
@@ -754,6 +755,12 @@ message StatusResponse {
   uint64 cpu_ms = 31;
   uint32 clients = 32;
   string access_mode = 33;
+  repeated ExpiringToken expiring_tokens = 34;
+  uint32 expiring_token_count = 35;
+}
+message ExpiringToken {
+  string name = 1;
+  uint64 ends_at = 2;
 }
 message MembersRequest {}
 message MemberInfo {

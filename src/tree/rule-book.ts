@@ -3,6 +3,7 @@ import { type Grant, parseGrant } from '../codec/grant.js';
 import type { RuleRow } from '../codec/row.js';
 import {
   BUILT_IN_ROLES,
+  builtInGrants,
   isMember,
   type NamedRule,
   type Rule,
@@ -140,7 +141,7 @@ export class RuleBook {
 
   #textsOf(role: string): readonly string[] {
     const own = role === 'admin' ? undefined : this.rule('role', role)?.grants;
-    return own ?? (Object.hasOwn(BUILT_IN_ROLES, role) ? BUILT_IN_ROLES[role]! : []);
+    return own ?? builtInGrants(role) ?? [];
   }
 }
 

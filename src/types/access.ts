@@ -49,8 +49,23 @@ export interface TokenRule {
   readonly hash: string;
   /** Milliseconds since 1970; 0: never. Judged where its bearer comes in, never when an entry is applied. */
   readonly endsAt: number;
+  /** The lifetime that it was created with. Absent if it does not expire, or if that is unknown. */
+  readonly ttlMs?: number;
   /** What its bearers showed before: good for a while beside it, so that renewing a token ends nobody's calls. */
   readonly former?: FormerSecret;
+}
+
+/** How long before a certificate or a token expires the warnings begin. */
+export const EXPIRY_WARNING_MS = 14 * 86_400_000;
+
+/** A token that expires soon, or has just expired. */
+export interface ExpiringToken {
+  /** The root of its namespace. */
+  readonly root: string;
+  /** "token:NAME" or "token:NAMESPACE/NAME". */
+  readonly identity: string;
+  /** Milliseconds since 1970. */
+  readonly endsAt: number;
 }
 
 export interface FormerSecret {
@@ -129,6 +144,30 @@ export const BUILT_IN_ROLES: Readonly<Record<string, readonly string[]>> = {
   service: ['register *', 'read *', 'report *'],
   caller: ['read *'],
 };
+
+const SERVICE_ROLE_PREFIX = 'service:';
+
+/** The built-in role of one service, such as `service:web`. It exists for every service name. */
+export const serviceRole = (service: string): string => `${SERVICE_ROLE_PREFIX}${service}`;
+
+/** The service that a role such as `service:web` is for; undefined for any other role. */
+export function serviceOfRole(role: string): string | undefined {
+  return role.startsWith(SERVICE_ROLE_PREFIX) ? role.slice(SERVICE_ROLE_PREFIX.length) : undefined;
+}
+
+/** The grants of a built-in role; undefined if `role` is not one. */
+export function builtInGrants(role: string): readonly string[] | undefined {
+  const service = serviceOfRole(role);
+  if (service === undefined)
+    return Object.hasOwn(BUILT_IN_ROLES, role) ? BUILT_IN_ROLES[role] : undefined;
+  const paths = ['/config', '/locks', '/elections'].map((parent) => `${parent}/${service}`);
+  return [
+    `register ${service}`,
+    'read *',
+    'report *',
+    ...paths.flatMap((path) => [`read ${path}`, `write ${path}`]),
+  ];
+}
 
 /** Why somebody may do something, or what he lacks. */
 export interface Verdict {

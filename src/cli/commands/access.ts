@@ -1,6 +1,6 @@
 /** `rollcall access`: who may do what. */
 
-import { Argument, Option } from 'commander';
+import { Argument } from 'commander';
 import type { AccessRuleView, Client, RuleChange } from '../../client/index.js';
 import { parseGrant } from '../../codec/grant.js';
 import { hasKeys } from '../../codec/issuer.js';
@@ -9,6 +9,9 @@ import {
   ACCESS_MODES,
   type AccessMode,
   BUILT_IN_ROLES,
+  builtInGrants,
+  serviceOfRole,
+  serviceRole,
   VERBS,
   type Verb,
 } from '../../types/access.js';
@@ -28,7 +31,7 @@ import {
   printRows,
   printText,
 } from '../output.js';
-import { isDataFormat, parseSpan } from '../parse.js';
+import { isDataFormat, parseName, parseSpan } from '../parse.js';
 import { isoTime } from '../rows.js';
 import { readPayload } from '../values/payload.js';
 
@@ -36,8 +39,6 @@ const WHO =
   'cert:NAME, token:NAME, jwt:ISSUER:SUBJECT, digest:USER:HASH, ip:RANGE, or anonymous for everybody';
 const WHY = ['--reason <text>', REASON] as const;
 const YES = ['--yes', 'do it even if more than 30 % of the instances of a service leave'] as const;
-const TOKEN_DAYS = 365;
-const DAY_MS = 86_400_000;
 
 export function addAccess(program: Command): void {
   const group = program.child('access', 'show and set who may do what');
@@ -76,7 +77,7 @@ export function addAccess(program: Command): void {
   group
     .child('grant', 'give somebody roles, in place of those they had')
     .argument('<who>', WHO)
-    .argument('<role...>', 'admin, operator, service, caller, or one of your own')
+    .argument('<role...>', 'admin, operator, service:NAME, service, caller, or one of your own')
     .option(...YES)
     .option(...WHY)
     .quickAction((client, who: string, roles: string[], options: Act) =>
@@ -84,6 +85,7 @@ export function addAccess(program: Command): void {
     )
     .examples([
       ['cert:ann admin', 'whoever shows the certificate `ann`'],
+      ['cert:web service:web', 'the servers of web, and no other service'],
       ['ip:10.0.0.0/8 caller', 'everybody in that network'],
       ['token:web caller', 'a token that is there, in place of its roles'],
     ]);
@@ -96,12 +98,12 @@ export function addAccess(program: Command): void {
     .examples([['cert:ann', 'at once, on open connections too']]);
   const token = group.child('token', 'make and remove tokens of programs');
   addTokens(token);
-  token.examples([['create web --role service', 'and print it']]);
+  token.examples([['create --service web', 'and print it']]);
   addIssuer(group);
   addExplain(group);
   group.examples([
     ['grant cert:ann admin', 'begin with somebody who may change the rules'],
-    ['token create web --role service', 'for a server that registers itself'],
+    ['token create --service web', 'for a server that registers itself'],
     ['mode report', 'log who would be refused, and refuse nobody'],
     ['mode enforce', 'refuse whoever lacks a role'],
   ]);
@@ -110,24 +112,33 @@ export function addAccess(program: Command): void {
 function addTokens(group: Command): void {
   group
     .child('create', 'make a token and print it; it cannot be shown again')
-    .argument('<name>', 'name of the token; programs that use it are token:NAME')
-    .requiredOption('--role <role...>', 'what it may do: service, caller, operator, admin')
-    .addOption(
-      new Option('--ttl <duration>', 'ends after this long, or never: `forever`')
-        .argParser(parseSpan)
-        .default(TOKEN_DAYS * DAY_MS, `${TOKEN_DAYS}d`),
+    .argument('[name]', 'name of the token, whose identity is token:NAME; default: the service')
+    .option(
+      '--service <name>',
+      'may register this service, discover all, and use /config/NAME, /locks/NAME and /elections/NAME',
+      parseName,
+    )
+    .option('--role <role...>', 'what it may do: caller, operator, admin, or a role of your own')
+    .option(
+      '--ttl <duration>',
+      'expires after this long; default: `forever`, or the TTL of the token that it replaces',
+      parseSpan,
     )
     .option('--replace', 'replace the token of that name, which works for one more hour')
     .option('--leaked', 'replace the token of that name, which stops working at once')
     .option(...YES)
     .option(...WHY)
-    .quickAction((client, name: string, options: Omit<NewToken, 'name'>) =>
-      createToken(client, { name, ...options }),
-    )
+    .quickAction((client, given: string | undefined, options: Omit<NewToken, 'name'>) => {
+      const name = given ?? options.service;
+      if (name === undefined)
+        throw new UsageError('the name of the token is missing', 'add one, or --service NAME');
+      return createToken(client, { name, ...options });
+    })
     .examples([
-      ['web --role service', 'give it to the program as ROLLCALL_TOKEN'],
-      ['ci --role operator --ttl 30d', 'one that ends by itself'],
-      ['web --role service --leaked', 'when somebody has stolen the former one'],
+      ['--service web', 'give it to the program as ROLLCALL_TOKEN'],
+      ['ci --role operator --ttl 30d', 'one that expires'],
+      ['ci --replace', 'rotate it: the same roles and TTL'],
+      ['web --leaked', 'when somebody has stolen the former one'],
     ]);
   group
     .child('revoke', 'revoke a token at once')
@@ -203,7 +214,7 @@ const WHAT_MODES_DO: Readonly<Record<AccessMode, string>> = {
   enforce: 'whoever lacks a role is refused',
 };
 
-async function list(client: Client, { output }: Flags): Promise<void> {
+export async function list(client: Client, { output }: Pick<Flags, 'output'>): Promise<void> {
   const rules = await client.admin.access.rules();
   const shown = [...builtIn(rules), ...rules.filter(({ kind }) => kind !== 'mode').map(shownOf)];
   await printRows(shown, output, { row: rowOf, columns: COLUMNS });
@@ -327,11 +338,15 @@ function modeIn(rules: readonly AccessRuleView[]): AccessMode {
   return rules.find(({ kind }) => kind === 'mode')?.mode || 'open';
 }
 
+const isServiceRole = (role: string) => serviceOfRole(role) !== undefined;
+
 function builtIn(rules: readonly AccessRuleView[]): Shown[] {
   const own = new Set(rules.filter(({ kind }) => kind === 'role').map(({ name }) => name));
-  return Object.entries(BUILT_IN_ROLES)
-    .filter(([name]) => !own.has(name))
-    .map(([name, may]) => ({ kind: 'role', name, may, endsAt: 0 }));
+  // Every service has a role: only those that somebody holds are listed.
+  const held = new Set(rules.flatMap(({ roles }) => roles).filter(isServiceRole));
+  return [...Object.keys(BUILT_IN_ROLES), ...[...held].sort()]
+    .filter((name) => !own.has(name))
+    .map((name) => ({ kind: 'role', name, may: builtInGrants(name)!, endsAt: 0 }));
 }
 
 function shownOf(rule: AccessRuleView): Shown {
@@ -374,7 +389,7 @@ async function noSuchRole(client: Client, roles: readonly string[]): Promise<Exi
   if (rules === undefined) return undefined;
   const own = rules.filter(({ kind }) => kind === 'role').map(({ name }) => name);
   const known = new Set([...Object.keys(BUILT_IN_ROLES), ...own]);
-  const unknown = roles.find((role) => !known.has(role));
+  const unknown = roles.find((role) => !known.has(role) && !isServiceRole(role));
   if (unknown === undefined) return undefined;
   const message = `there is no role ${unknown}${describeNear(nearNames(unknown, known))}`;
   const remedy = 'see `rollcall access list`, or make it with `rollcall access role`';
@@ -455,8 +470,9 @@ async function hintToken({ admin }: Client, who: string): Promise<void> {
 
 interface NewToken extends Act {
   readonly name: string;
-  readonly role: readonly string[];
-  readonly ttl: number | 'forever';
+  readonly service?: string;
+  readonly role?: readonly string[];
+  readonly ttl?: number | 'forever';
   readonly replace?: true;
   /** The former one may be in wrong hands: it ends at once. */
   readonly leaked?: true;
@@ -467,30 +483,74 @@ const FORMER_MS = 3_600_000;
 
 /** The token alone goes to standard output, for a pipe or a file. */
 export async function createToken(client: Client, terms: NewToken): Promise<void> {
-  const { name, role: roles, ttl } = terms;
+  const { name } = terms;
   const { access } = client.admin;
-  const isInUse = hasToken(await access.rules(), name, Date.now());
-  if (isInUse && terms.replace !== true && terms.leaked !== true)
+  const rules = await access.rules();
+  const isInUse = hasToken(rules, name, Date.now());
+  const isRotation = terms.replace === true || terms.leaked === true;
+  if (isInUse && !isRotation)
     throw new Failure(
       `there is a token ${name} already: programs that use it would be refused`,
       'choose another name, or replace it with --replace: the old token then works for one more hour',
     );
+  const rotated = rules.find((rule) => isRotation && rule.kind === 'token' && rule.name === name);
+  const [roles, ttlMs] = [chooseRoles(terms, rotated), chooseTtl(terms, rotated)];
   // The audit names a token that is made and one that is replaced alike.
   const what = 'replaces the former token';
   const replacing = terms.reason === undefined ? what : `${terms.reason} (${what})`;
   const reason = isInUse ? replacing : terms.reason;
-  const ttlMs = ttl === 'forever' ? undefined : ttl;
   const formerMs = isInUse && terms.leaked !== true ? FORMER_MS : undefined;
   if (isInUse) await showLosses(client, { kind: 'token', name, roles });
   const act = acting({ ...terms, reason });
   const create = () => access.createToken(name, { roles, ttlMs, formerMs }, act);
   const token = await withRoles(client, roles, create);
   printLine(token);
-  const ends = ttlMs === undefined ? 'it does not end' : `it ends ${isoTime(Date.now() + ttlMs)}`;
+  const expiry = ttlMs === undefined ? 'does not expire' : `expires ${isoTime(Date.now() + ttlMs)}`;
   const who = `token:${parseToken(token)?.name ?? name}`;
-  note(`${who} has role ${roles.join(', ')}; ${ends}. It is not shown again`);
-  const until = formerMs === undefined ? 'refused from now on' : 'good for another hour';
-  if (isInUse) note(`the former token is ${until}: give this one to the programs that used it`);
+  note(`${who} has role ${roles.join(', ')}; it ${expiry}. It is not shown again`);
+  if (terms.role?.includes('service') && !rules.some(isRole('service')))
+    note('the role service may register as any service; --service NAME allows only one');
+  if (!isInUse) return;
+  const until = describeFormer(formerMs, rotated?.endsAt ?? 0);
+  note(`the former token is ${until}: give this one to the programs that used it`);
+}
+
+const isRole = (name: string) => (rule: AccessRuleView) =>
+  rule.kind === 'role' && rule.name === name;
+
+/** A rotation never extends the life of the former token. */
+function describeFormer(formerMs: number | undefined, endsAt: number): string {
+  if (formerMs === undefined) return 'refused from now on';
+  const expiresSooner = endsAt > 0 && endsAt < Date.now() + formerMs;
+  return expiresSooner ? `good until ${isoTime(endsAt)}` : 'good for another hour';
+}
+
+/** A rotation that names no roles keeps those of the rotated token. */
+function chooseRoles(
+  { service, role = [] }: NewToken,
+  rotated: AccessRuleView | undefined,
+): readonly string[] {
+  const roles = service === undefined ? role : [serviceRole(service), ...role];
+  if (roles.length > 0) return roles;
+  if (rotated !== undefined) return rotated.roles;
+  throw new UsageError(
+    'a new token needs --service or --role',
+    'add --service NAME for a server, or a role, such as --role caller',
+  );
+}
+
+/** A rotation without --ttl keeps the TTL of the rotated token, counted from now. */
+function chooseTtl(
+  { name, ttl }: NewToken,
+  rotated: AccessRuleView | undefined,
+): number | undefined {
+  if (ttl !== undefined) return ttl === 'forever' ? undefined : ttl;
+  if (rotated === undefined || rotated.endsAt === 0) return undefined;
+  if (rotated.ttlMs > 0) return rotated.ttlMs;
+  throw new UsageError(
+    `token ${name} has an expiry, but its TTL is not recorded`,
+    'add --ttl DURATION, or --ttl forever',
+  );
 }
 
 /** One that has ended is missed by nobody. */

@@ -56,7 +56,11 @@ there is no such number: several hold the lock at once.`;
 export function addLock(program: Command): void {
   const command: Command = program
     .child('lock', 'run a command while holding a lock, on one machine at a time')
-    .argument('<name>', 'name of the lock, or path of its node', parseLock)
+    .argument(
+      '<name>',
+      'name of the lock, such as report or web/report, or path of its node',
+      parseLock,
+    )
     .argument('<command...>', 'after --: what to run while holding it')
     .option('--timeout <duration>', 'give up after this long; default: wait', parseSpanOption)
     .addOption(
@@ -179,10 +183,10 @@ async function hasQuorum(client: Client): Promise<boolean> {
   }
 }
 
-/** A name stands below /locks, where all of them are found. */
+/** A relative name is below /locks. It may have several segments, as in `web/report`. */
 function parseLock(text: string): string {
-  if (!text.startsWith(ROOT)) return childPath(LOCKS, parseName(text));
-  return parsePath(text);
+  if (text.startsWith(ROOT)) return parsePath(text);
+  return text.split('/').reduce((path, name) => childPath(path, parseName(name)), LOCKS);
 }
 
 /** Waits shorter than this are not mentioned. */

@@ -6,12 +6,12 @@ import { instanceFrom, overrideFrom, splitReportFrom } from '../../rpc/convert.j
 import { services } from '../../rpc/definitions.js';
 import type { Outgoing } from '../../rpc/shapes.js';
 import { eventFrom } from '../../rpc/timeline.js';
-import type { AccessMode, RuleKind } from '../../types/access.js';
+import { type AccessMode, type RuleKind, serviceRole } from '../../types/access.js';
 import { RollcallError } from '../../types/errors.js';
 import type { RememberedSuspect } from '../../types/instance.js';
 import { asNamespace, boundNamespace } from '../../types/namespace.js';
 import { ROOT } from '../../types/path.js';
-import { checkObject, checkOptions } from '../core/checks.js';
+import { check, checkObject, checkOptions } from '../core/checks.js';
 import { unless } from '../core/operation.js';
 import { reader } from '../core/states.js';
 import { registerMessage } from '../discovery/catalog.js';
@@ -412,7 +412,8 @@ export function accessCalls(questions: Questions, namespace: string): api.Access
     async createToken(name, terms, options = {}) {
       checkObject('terms', terms);
       checkOptions('token', terms);
-      const { roles, ttlMs, formerMs } = terms;
+      const { ttlMs, formerMs } = terms;
+      const roles = tokenRoles(terms);
       const problem = tokenProblem(String(name));
       if (problem !== undefined) throw new RollcallError('INVALID_ARGUMENT', `name: ${problem}`);
       // Before it is made: a token that cannot be told would have replaced one that is in use.
@@ -421,7 +422,7 @@ export function accessCalls(questions: Questions, namespace: string): api.Access
       const hash = createHash('sha256').update(secret).digest('hex');
       const endsAt = ttlMs === undefined ? 0 : Date.now() + ttlMs;
       const formerEndsAt = formerMs === undefined ? 0 : Date.now() + formerMs;
-      await set({ kind: 'token', name, roles, hash, endsAt, formerEndsAt }, options);
+      await set({ kind: 'token', name, roles, hash, endsAt, ttlMs, formerEndsAt }, options);
       return tokenText(home === '' ? name : `${home}/${name}`, secret);
     },
     async remove(kind, name, options = {}) {
@@ -430,6 +431,13 @@ export function accessCalls(questions: Questions, namespace: string): api.Access
       return (await questions.act(services.Access.RemoveRule, request, options, 'once')).revision;
     },
   };
+}
+
+function tokenRoles({ service, roles = [] }: api.TokenTerms): readonly string[] {
+  if (service === undefined) return roles;
+  check('service', typeof service === 'string', 'a string');
+  check('roles', Array.isArray(roles), 'an array');
+  return [serviceRole(service), ...roles];
 }
 
 function questionsOfAccess(

@@ -88,8 +88,14 @@ export interface AccessAdmin {
 
 /** What a new token allows, and how long. */
 export interface TokenTerms {
-  readonly roles: readonly string[];
-  /** Default: the token is valid until it is removed. */
+  /**
+   * Gives the token the role `service:NAME`. It may register this service and no other, discover and
+   * report on all services, and read and write `/config/NAME`, `/locks/NAME` and `/elections/NAME`.
+   */
+  readonly service?: string | undefined;
+  /** Required unless `service` is given. */
+  readonly roles?: readonly string[] | undefined;
+  /** Default: the token does not expire, even if the token that it replaces did. */
   readonly ttlMs?: number | undefined;
   /** How long the token that it replaces stays good beside it. Default: not at all. */
   readonly formerMs?: number | undefined;

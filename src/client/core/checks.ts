@@ -272,7 +272,12 @@ const NAMES = {
   'limits of setQuota': { nodesMax: true, bytesMax: true },
   override: { ...CALL, ...BY, until: true } satisfies NamesOf<api.OverrideOptions>,
   setService: { ...VERSION, ...BY },
-  token: { roles: true, ttlMs: true, formerMs: true } satisfies NamesOf<api.TokenTerms>,
+  token: {
+    service: true,
+    roles: true,
+    ttlMs: true,
+    formerMs: true,
+  } satisfies NamesOf<api.TokenTerms>,
   'rule change': {
     ...{ kind: true, name: true, mode: true, grants: true, roles: true, removed: true },
   } satisfies NamesOf<api.RuleChange>,

@@ -3,7 +3,7 @@
  * can lock everybody out.
  */
 import {
-  BUILT_IN_ROLES,
+  builtInGrants,
   type NamedRule,
   type Rule,
   type RuleKind,
@@ -98,7 +98,7 @@ function ruleProblem({ name, rule }: NamedRule, { root, state }: Work): Refused 
     return refused('INVALID_ARGUMENT', 'the role admin may do everything, and cannot be changed');
   const roles = 'roles' in rule ? rule.roles : [];
   const isRole = (role: string) =>
-    rights.has(root, 'role', role) || Object.hasOwn(BUILT_IN_ROLES, role);
+    rights.has(root, 'role', role) || builtInGrants(role) !== undefined;
   const unknown = roles.find((role) => !isRole(role));
   if (unknown === undefined) return undefined;
   return refused('INVALID_ARGUMENT', `there is no role "${unknown}": make it first`);

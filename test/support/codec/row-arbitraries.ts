@@ -32,6 +32,7 @@ export const anyRule: fc.Arbitrary<Rule> = fc.oneof(
     roles: anyTexts,
     hash: fc.string(),
     endsAt: fc.nat(),
+    ttlMs: fc.nat(),
   }),
   fc.record({
     kind: fc.constant('issuer' as const),

@@ -1,6 +1,12 @@
 /** Tokens from the command line: none that a program uses is lost by mistake, and a name that is wrong is put right. */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { createToken, grant, hasToken, revokeToken } from '../../../../src/cli/commands/access.js';
+import {
+  createToken,
+  grant,
+  hasToken,
+  list,
+  revokeToken,
+} from '../../../../src/cli/commands/access.js';
 import { CAUSES } from '../../../../src/cli/errors.js';
 import { takeFirst } from '../../../../src/cli/walk.js';
 import type { Client } from '../../../../src/client/index.js';
@@ -23,7 +29,7 @@ afterAll(async () => {
   await harness.stop();
 });
 
-const WEB = { name: 'web', role: ['service'], ttl: 'forever' } as const;
+const WEB = { name: 'web', service: 'web' } as const;
 
 /** What a command says to people. */
 function listen(): () => string {
@@ -65,13 +71,63 @@ test('a token that is in use is replaced only when that was asked for, and the a
     "<token>
     <token>
     <token>
-    token:web has role service; it does not end. It is not shown again
-    token:web has role service; it does not end. It is not shown again
+    token:web has role service:web; it does not expire. It is not shown again
+    token:web has role service:web; it does not expire. It is not shown again
     the former token is good for another hour: give this one to the programs that used it
-    token:web has role service; it does not end. It is not shown again
+    token:web has role service:web; it does not expire. It is not shown again
     the former token is refused from now on: give this one to the programs that used it
     "
   `);
+});
+
+async function ruleOf(token: string) {
+  const rules = await client.admin.access.rules();
+  return rules.find(({ kind, name }) => kind === 'token' && name === token);
+}
+
+test('a token without --ttl does not expire, before or after a rotation', async () => {
+  listen();
+  await createToken(client, { name: 'plain', role: ['caller'] });
+  expect(await ruleOf('plain')).toMatchObject({ endsAt: 0 });
+  await createToken(client, { name: 'plain', replace: true });
+  expect(await ruleOf('plain')).toMatchObject({ endsAt: 0, roles: ['caller'] });
+});
+
+test('a rotation keeps the roles and the TTL, unless the command names others', async () => {
+  listen();
+  const ttlMs = 30 * 86_400_000;
+  await createToken(client, { name: 'job', service: 'job', role: ['caller'], ttl: ttlMs });
+  const rotatedAt = Date.now();
+  await createToken(client, { name: 'job', leaked: true });
+  expect(await ruleOf('job')).toMatchObject({ roles: ['service:job', 'caller'], ttlMs });
+  expect((await ruleOf('job'))!.endsAt).toBeGreaterThanOrEqual(rotatedAt + ttlMs);
+  await createToken(client, { name: 'job', replace: true, role: ['caller'], ttl: 'forever' });
+  expect(await ruleOf('job')).toMatchObject({ roles: ['caller'], ttlMs: 0, endsAt: 0 });
+});
+
+test('a new token without --service or --role is a usage error', async () => {
+  await expect(createToken(client, { name: 'bare' })).rejects.toMatchObject({
+    message: mentioning('--service', '--role'),
+  });
+});
+
+test('a token with the role service comes with a hint at --service', async () => {
+  const said = listen();
+  await createToken(client, { name: 'agent', role: ['service'] });
+  expect(said()).toEqual(mentioning('--service'));
+});
+
+test('the list shows the grants of a service role while a token has it', async () => {
+  const said = listen();
+  const listed = async () => {
+    vi.mocked(process.stdout.write).mockClear();
+    await list(client, { output: 'table' });
+    return said();
+  };
+  await createToken(client, { name: 'shop', service: 'shop' });
+  expect(await listed()).toMatch(/role +service:shop +register shop, read \*/);
+  await revokeToken(client, 'shop', {});
+  expect(await listed()).not.toContain('register shop');
 });
 
 test('a token that has ended may be made anew', () => {

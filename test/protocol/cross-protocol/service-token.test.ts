@@ -1,0 +1,198 @@
+/** What the role `service:web` allows and denies, through every protocol that can authenticate. */
+import { createHash } from 'node:crypto';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import type { Client } from '../../../src/client/index.js';
+import { openConsulDoor } from '../../../src/doors/consul/server.js';
+import { openEurekaDoor } from '../../../src/doors/eureka/server.js';
+import { openHttpDoor } from '../../../src/doors/http/server.js';
+import { NO_AUTH, OK } from '../../../src/doors/zookeeper/jute/codes.js';
+import { openZooKeeperDoor } from '../../../src/doors/zookeeper/server.js';
+import { connect } from '../../support/client.js';
+import { Harness } from '../../support/doors/grpc/harness.js';
+import { auth, create, get, Talk } from '../../support/doors/zookeeper/talk.js';
+import { errorWith } from '../../support/errors.js';
+
+const AT = { address: '10.0.0.1', port: 80 };
+const EPHEMERAL = 1;
+const DENIED = errorWith('DENIED');
+
+let harness: Harness;
+let adminToken: string;
+const clients: Client[] = [];
+
+function clientOf(token: string, namespace?: string): Client {
+  clients.push(connect(harness.address, { token, namespace }));
+  return clients.at(-1)!;
+}
+
+beforeAll(async () => {
+  const further = [openHttpDoor, openConsulDoor, openEurekaDoor, openZooKeeperDoor];
+  harness = await Harness.start({ further });
+  await using founder = connect(harness.address);
+  adminToken = await founder.admin.access.createToken('admin', { roles: ['admin'] });
+  await clientOf(adminToken).admin.access.setMode('enforce', { acceptStrangersAsMembers: true });
+});
+
+afterAll(async () => {
+  await Promise.all(clients.map((client) => client.close()));
+  await harness.stop();
+});
+
+/** A namespace that has no nodes yet, with a token for `web`. */
+async function createNamespace(name: string) {
+  await clientOf(adminToken).admin.createNamespace(name);
+  const admin = clientOf(adminToken, name);
+  const token = await admin.admin.access.createToken('web', { service: 'web' });
+  return { admin, token, web: clientOf(token) };
+}
+
+async function request(
+  listener: number,
+  method: string,
+  path: string,
+  token: string,
+  body?: object,
+) {
+  const url = `http://${harness.member.doors[listener]!.address}${path}`;
+  const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
+  const response = await fetch(url, {
+    method,
+    headers,
+    ...(body && { body: JSON.stringify(body) }),
+  });
+  await response.text();
+  return response.status;
+}
+
+describe('through the SDK, a service token', () => {
+  test('registers only its service, and discovers and reports on others', async () => {
+    const { admin, web } = await createNamespace('catalog');
+    await admin.register('db', AT, { id: 'a', static: true });
+    await web.register('web', AT, { id: 'a' });
+    expect((await web.instances('db')).instances).toMatchObject([{ id: 'a' }]);
+    const report = await web.admin.access.explain({ verb: 'report', path: '/services/db' });
+    expect(report.isAllowed).toBe(true);
+    for (const service of ['db', 'web2'])
+      await expect(web.register(service, AT, { id: 'b' })).rejects.toEqual(DENIED);
+    await expect(web.admin.drain('web', 'a')).rejects.toEqual(DENIED);
+    await expect(web.admin.access.rules()).rejects.toEqual(DENIED);
+    await expect(clientOf(adminToken).instances('web')).resolves.toMatchObject({ instances: [] });
+  });
+
+  test('reads and writes only its own configuration', async () => {
+    const { admin, web } = await createNamespace('config');
+    await web.put('/config/web/limits', '5');
+    expect(await web.get('/config/web/limits')).toBeDefined();
+    await admin.put('/config/db', 'x');
+    for (const path of ['/config', '/config/db', '/config/web2']) {
+      await expect(web.get(path)).rejects.toEqual(DENIED);
+      await expect(web.put(path, 'x')).rejects.toEqual(DENIED);
+    }
+  });
+
+  test('takes only its own locks and elections, and creates their parents', async () => {
+    const { web } = await createNamespace('locks');
+    for (const path of ['/locks/web/report', '/locks/web'])
+      expect(await web.lock(path).run(async () => path)).toBe(path);
+    expect(await web.semaphore('/locks/web/render', { limit: 2 }).run(async () => 1)).toBe(1);
+    expect(await web.election('/elections/web/scheduler').run(async () => 2)).toBe(2);
+    for (const path of ['/locks/report', '/locks/db/report', '/locks/rollout-web'])
+      await expect(web.lock(path).acquire()).rejects.toEqual(DENIED);
+  });
+
+  test('creates an ancestor only as an empty, open, persistent node, and cannot change it', async () => {
+    const { web } = await createNamespace('ancestors');
+    const acl = [{ scheme: 'digest', id: 'nobody:x', permissions: 31 }];
+    await expect(web.create('/locks', 'data')).rejects.toEqual(DENIED);
+    await expect(web.create('/locks', '', { acl })).rejects.toEqual(DENIED);
+    await expect(web.create('/locks', '', { sequential: true })).rejects.toEqual(DENIED);
+    await using session = await web.session();
+    await expect(session.create('/locks', '', { kind: 'ephemeral' })).rejects.toEqual(DENIED);
+    for (const path of ['/lock', '/other']) await expect(web.create(path)).rejects.toEqual(DENIED);
+    await web.create('/locks');
+    await expect(web.create('/locks/db')).rejects.toEqual(DENIED);
+    await expect(web.delete('/locks')).rejects.toEqual(DENIED);
+  });
+
+  test('is one rule, also after a rotation, and leaves none when it is revoked', async () => {
+    const { access } = (await createNamespace('rules')).admin.admin;
+    const rules = async () => (await access.rules()).filter(({ kind }) => kind !== 'mode');
+    await access.createToken('web', { service: 'web', formerMs: 60_000 });
+    expect(await rules()).toMatchObject([{ kind: 'token', name: 'web', roles: ['service:web'] }]);
+    await access.remove('token', 'web');
+    expect(await rules()).toEqual([]);
+  });
+
+  test.each(['*', 'web-*', 'a b', '', '..', 'a/b'])('cannot be made for "%s"', async (service) => {
+    const created = clientOf(adminToken).admin.access.createToken('bad', { service });
+    await expect(created).rejects.toEqual(errorWith('INVALID_ARGUMENT'));
+  });
+
+  test('has a role that cannot be redefined', async () => {
+    const defined = clientOf(adminToken).admin.access.setRole('service:web', ['read /']);
+    await expect(defined).rejects.toEqual(errorWith('INVALID_ARGUMENT'));
+  });
+});
+
+test('through REST, a service token uses only its own service and configuration', async () => {
+  const { token } = await createNamespace('rest');
+  const rest = (method: string, path: string, body?: object) =>
+    request(1, method, `/api/v1${path}`, token, body);
+  expect(await rest('PUT', '/services/web/instances/a?ttl=10m', AT)).toBe(200);
+  expect(await rest('PUT', '/services/db/instances/a?ttl=10m', AT)).toBe(403);
+  expect(await rest('GET', '/services/db')).toBe(200);
+  expect(await rest('PUT', '/values/config/web/a/limits?parents=true', {})).toBe(200);
+  expect(await rest('GET', '/values/config/web/a/limits')).toBe(200);
+  expect(await rest('PUT', '/values/config/db/limits?parents=true', {})).toBe(403);
+  expect(await rest('GET', '/values/config')).toBe(403);
+});
+
+test('through Consul, a service token registers only its service and reads others', async () => {
+  const { token } = await createNamespace('consul');
+  const register = (Name: string) =>
+    request(2, 'PUT', '/v1/agent/service/register', token, {
+      Name,
+      Port: 80,
+      Check: { TTL: '10m' },
+    });
+  expect([await register('web'), await register('db')]).toEqual([200, 403]);
+  expect(await request(2, 'GET', '/v1/health/service/db', token)).toBe(200);
+});
+
+test('through Eureka, a service token registers only its service and reads others', async () => {
+  const { admin, token } = await createNamespace('eureka');
+  await admin.register('db', AT, { id: 'a', static: true });
+  const register = (app: string) => {
+    const instance = { instanceId: 'b', hostName: '10.0.0.2', app, status: 'UP', port: { $: 80 } };
+    return request(3, 'POST', `/eureka/apps/${app}`, token, { instance });
+  };
+  expect([await register('WEB'), await register('DB')]).toEqual([204, 403]);
+  expect(await request(3, 'GET', '/eureka/apps/DB', token)).toBe(200);
+});
+
+test('through ZooKeeper, a user with the service role uses only its own nodes', async () => {
+  const admin = clientOf(adminToken);
+  const hash = createHash('sha1').update('shop:secret').digest('base64');
+  await admin.admin.access.setRoles(`digest:shop:${hash}`, ['service:shop']);
+  await admin.register('db', AT, { id: 'a', static: true });
+  const talk = await Talk.begin(harness.member.doors[4]!.address);
+  onTestFinished(() => talk.close());
+  await talk.do(...auth('digest', 'shop:secret'));
+  const cases = [
+    [create('/services/shop'), OK],
+    [create('/services/shop/a', '', EPHEMERAL), OK],
+    [create('/services/db/b', '', EPHEMERAL), NO_AUTH],
+    [get('/services/db/a'), OK],
+    [create('/locks'), OK],
+    [create('/locks/shop'), OK],
+    [create('/locks/shop/a', '', EPHEMERAL), OK],
+    [create('/locks/db'), NO_AUTH],
+    [create('/config'), OK],
+    [create('/config/shop', 'x'), OK],
+    [get('/config/shop'), OK],
+    [get('/config/db'), NO_AUTH],
+  ] as const;
+  const codes = [];
+  for (const [attempt] of cases) codes.push((await talk.do(...attempt)).code);
+  expect(codes).toEqual(cases.map(([, code]) => code));
+});
