@@ -14,8 +14,14 @@ import type { Revision } from '../types/ids.js';
 import { DEPARTURES_MAX, DEPARTURES_PER_SERVICE_MAX, TEXT_BYTES_MAX } from '../types/limits.js';
 import { fullName, rootAbove } from '../types/namespace.js';
 import { nameOf } from '../types/path.js';
-import type { Author, Departure, DepartureReason } from '../types/record.js';
+import {
+  type Author,
+  type Departure,
+  type DepartureReason,
+  TOKEN_EXPIRED,
+} from '../types/record.js';
 import type { NodeRecord } from './nodes.js';
+import type { Rights } from './rights.js';
 import type { SessionRecord } from './sessions.js';
 import { PlainRow, type TrackedRow, type Tracker } from './tracked.js';
 
@@ -204,6 +210,21 @@ export function lastOfEach(leaving: readonly Leaving[]): readonly Leaving[] {
     if (count < DEPARTURES_PER_SERVICE_MAX) kept.push(one);
   }
   return kept.reverse();
+}
+
+/** How a session ends once its client is rejected. A member closes those bound to a stream. */
+const ENDS_OF_REJECTED: readonly DepartureReason[] = ['closed', 'disconnected', 'expired'];
+
+/** Records the expiry of the owner's token as the cause. A suspect had timed out before that. */
+export function withTokenExpiry(
+  facts: DepartureFacts,
+  owner: SessionRecord | undefined,
+  rights: Pick<Rights, 'hasExpiredToken'>,
+): DepartureFacts {
+  if (owner === undefined || owner.keeping !== undefined) return facts;
+  const isCause =
+    ENDS_OF_REJECTED.includes(facts.reason) && rights.hasExpiredToken(owner.identities, facts.time);
+  return isCause ? { ...facts, why: TOKEN_EXPIRED } : facts;
 }
 
 export function factsOf(

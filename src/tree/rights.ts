@@ -28,8 +28,15 @@ import type { TrackedRow, Tracker } from './tracked.js';
 
 /** Holders by their addresses, and those whose names begin as these do. */
 const OF_ADDRESSES = /^(?:ip|i\*)/;
+const TOKEN = 'token:';
 /** Of all namespaces without rules. */
 const NO_RULES = new RuleBook(ROOT);
+
+interface TokenEntry {
+  readonly root: string;
+  readonly name: string;
+  readonly rule: TokenRule;
+}
 
 export class Rights {
   /** By the roots of their namespaces. */
@@ -41,6 +48,7 @@ export class Rights {
   #standings = new Map<string, readonly HeldGrant[]>();
   #issuers: ReadonlyMap<string, IssuerRule> | undefined;
   #namesAddresses: boolean | undefined;
+  #tokensWithExpiry: readonly TokenEntry[] | undefined;
 
   constructor(tracker: Tracker) {
     this.#tracker = tracker;
@@ -96,6 +104,27 @@ export class Rights {
   /** A token of that namespace, by the name that it has there. */
   own(root: string, name: string): TokenRule | undefined {
     return this.#book(root).rule('token', name);
+  }
+
+  /** The tokens of all namespaces that have an expiry, past or future. */
+  get tokensWithExpiry(): readonly TokenEntry[] {
+    this.#tokensWithExpiry ??= [...this.#books].flatMap(([root, book]) =>
+      book
+        .rules()
+        .flatMap(({ name, rule }) =>
+          rule.kind === 'token' && rule.endsAt > 0 ? [{ root, name, rule }] : [],
+        ),
+    );
+    return this.#tokensWithExpiry;
+  }
+
+  /** Whether one of the identities is a token that has expired by wall time `time`. */
+  hasExpiredToken(identities: readonly string[], time: number): boolean {
+    return identities.some((identity) => {
+      if (!identity.startsWith(TOKEN)) return false;
+      const endsAt = this.token(identity.slice(TOKEN.length))?.endsAt ?? 0;
+      return endsAt > 0 && endsAt <= time;
+    });
   }
 
   /** By their names. All namespaces trust the same. */
@@ -284,6 +313,7 @@ export class Rights {
     this.#standings = new Map();
     this.#issuers = undefined;
     this.#namesAddresses = undefined;
+    this.#tokensWithExpiry = undefined;
     this.#mode = this.#book(ROOT).rule('mode', '')?.mode ?? 'open';
   }
 }

@@ -21,7 +21,14 @@ import { type AclEntry, NODE_VERSION_MAX, type NodeKind, type NodeStat } from '.
 import type { Done, Refused } from '../types/outcome.js';
 import { type AuditAction, type Author, NOBODY } from '../types/record.js';
 import { type AccessList, allows, OPEN_ACCESS, permits } from './access.js';
-import { type Endpoint, factsOf, type Leaving, lastOfEach, placeText } from './departures.js';
+import {
+  type Endpoint,
+  factsOf,
+  type Leaving,
+  lastOfEach,
+  placeText,
+  withTokenExpiry,
+} from './departures.js';
 import { NodeEvent } from './node-event.js';
 import { isInstance, isVacant, NodeRecord } from './nodes.js';
 import { type Ended, hasStood } from './past.js';
@@ -193,7 +200,8 @@ export class Work {
   rememberLeaving(): void {
     if (this.#leaving === undefined) return;
     for (const { node, owner, leave, data, facts } of lastOfEach(this.#leaving)) {
-      this.state.departures.add(facts ?? factsOf(node, owner, leave), data);
+      const found = facts ?? factsOf(node, owner, leave);
+      this.state.departures.add(withTokenExpiry(found, owner, this.state.rights), data);
     }
   }
 

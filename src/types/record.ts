@@ -38,6 +38,9 @@ export interface ValueEnd extends Author {
 /** `replaced`: the id stayed on the roll, another registration took it. */
 export type DepartureReason = LeaveReason | 'replaced';
 
+/** The `why` of a departure that the expiry of a token caused. It does not name the token. */
+export const TOKEN_EXPIRED = 'its token expired';
+
 /** A registration that ended. */
 export interface Departure {
   readonly service: string;
@@ -61,7 +64,7 @@ export interface Departure {
   readonly member: MemberId | '';
   /** An operator's name, or the new holder's address; empty when nobody in particular. */
   readonly who: string;
-  /** The operator's reason. */
+  /** The operator's reason, or `TOKEN_EXPIRED`. */
   readonly why: string;
 }
 

@@ -4,6 +4,7 @@
  */
 import type { DepartureView } from '../client/index.js';
 import { SUSPECT_TIMEOUT_MS_MAX } from '../types/limits.js';
+import { TOKEN_EXPIRED } from '../types/record.js';
 import { describeSession, place } from './names.js';
 import { describeDuration } from './sizes.js';
 
@@ -87,12 +88,29 @@ function isItself(departure: DepartureView): boolean {
   return departure.who === place(departure);
 }
 
+const AFTER_TOKEN_EXPIRY: Words = {
+  says: (d) => `${TOKEN_EXPIRED}, and members rejected it from then on${sessionOf(d)}`,
+  advice: (d) =>
+    'rotate the token with `rollcall access token create NAME --replace`, and give the new one to ' +
+    `the server at ${place(d)}; \`rollcall access list\` shows which tokens have expired`,
+};
+
+/** Whether the cluster has recorded the expiry of a token as the cause. */
+export function leftOnTokenExpiry({ who, why }: Pick<DepartureView, 'who' | 'why'>): boolean {
+  return who === '' && why === TOKEN_EXPIRED;
+}
+
+function wordsFor(departure: DepartureView): Words {
+  if (leftOnTokenExpiry(departure)) return AFTER_TOKEN_EXPIRY;
+  return WORDS[departure.reason] ?? unknown(departure.reason);
+}
+
 export function describeReason(departure: DepartureView): string {
-  return (WORDS[departure.reason] ?? unknown(departure.reason)).says(departure);
+  return wordsFor(departure).says(departure);
 }
 
 export function adviseOn(departure: DepartureView): string {
-  return (WORDS[departure.reason] ?? unknown(departure.reason)).advice(departure);
+  return wordsFor(departure).advice(departure);
 }
 
 /** A newer member may know more reasons. */

@@ -16,7 +16,7 @@ import { hostOf } from '../../types/address.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../types/limits.js';
 import { describeSession, place, shownState } from '../../words/names.js';
 import { crowdsOf, describeCommon, describeSpan } from '../../words/past.js';
-import { adviseOn, describeReason } from '../../words/reasons.js';
+import { adviseOn, describeReason, leftOnTokenExpiry } from '../../words/reasons.js';
 import {
   count,
   describeAge,
@@ -417,7 +417,9 @@ export async function readWhyFacts(client: Client, name: InstanceName): Promise<
   const departures = all.filter((departure) => departure.id === id);
   const last = departures.at(-1);
   // Whoever is refused cannot say that he leaves.
-  const silent = last && ['expired', 'disconnected'].includes(last.reason) ? last : undefined;
+  const isUnexplained = last !== undefined && !leftOnTokenExpiry(last);
+  const silent =
+    isUnexplained && ['expired', 'disconnected'].includes(last.reason) ? last : undefined;
   return {
     service,
     id,

@@ -89,12 +89,11 @@ function isStillAuthorized(
   { path, identities }: Pick<SuspectRow, 'path' | 'identities'>,
   { state: { rights }, time }: Work,
 ): boolean {
-  const hasBadToken = identities.some((identity) => {
-    if (!identity.startsWith(TOKEN)) return false;
-    const token = rights.token(identity.slice(TOKEN.length));
-    return token === undefined || (token.endsAt > 0 && token.endsAt <= time);
-  });
-  if (hasBadToken) return false;
+  const hasRevokedToken = identities.some(
+    (identity) =>
+      identity.startsWith(TOKEN) && rights.token(identity.slice(TOKEN.length)) === undefined,
+  );
+  if (hasRevokedToken || rights.hasExpiredToken(identities, time)) return false;
   return rights.mode !== 'enforce' || identities.length === 0 || mayKeep(path, identities, rights);
 }
 
