@@ -273,6 +273,19 @@ groups:
           first_step: "`rollcall cert member NAME --renew`, then copy the files over the old ones."
           runbook: docs/runbook.md#rollcallcertificateends
 
+      - alert: RollcallTokenExpires
+        # Members decide which tokens count: docs/access.md, "Tokens that expire".
+        expr: max by (cluster) (rollcall_access_tokens_expiring{job="rollcall"}) > 0
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $value }} access tokens expire soon, or have just expired"
+          description: A token expires within two weeks, or has expired within the last day.
+          hurts_users: "Soon: once it has expired, its clients are rejected and its instances leave the list."
+          act_now: "No: rotate it before the time that `rollcall status` shows."
+          first_step: "`rollcall status`, as an admin, names the tokens. Rotate each with `rollcall access token create NAME --replace`."
+          runbook: docs/runbook.md#rollcalltokenexpires
+
       - alert: RollcallBackupOld
         # The newest backup of any member counts.
         expr: |

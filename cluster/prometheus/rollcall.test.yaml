@@ -351,6 +351,21 @@ tests:
           - { labels: 'ALERTS{alertname="RollcallCertificateEnds", alertstate="firing", instance="r1", job="rollcall", severity="ticket"}', value: 1 }
           - { labels: 'ALERTS{alertname="RollcallCertificateEnds", alertstate="firing", instance="r2", job="rollcall", severity="ticket"}', value: 1 }
 
+  - name: RollcallTokenExpires fires once for a cluster, and resolves when the tokens are rotated
+    interval: 15s
+    input_series:
+      - { series: 'rollcall_access_tokens_expiring{job="rollcall", cluster="a", instance="r1"}', values: '2x20 0x20' }
+      - { series: 'rollcall_access_tokens_expiring{job="rollcall", cluster="a", instance="r2"}', values: '2x20 0x20' }
+      - { series: 'rollcall_access_tokens_expiring{job="rollcall", cluster="b", instance="r1"}', values: '0x40' }
+    promql_expr_test:
+      - eval_time: 3m
+        expr: ALERTS{alertstate="firing", severity!="watchdog"}
+        exp_samples:
+          - { labels: 'ALERTS{alertname="RollcallTokenExpires", alertstate="firing", cluster="a", severity="ticket"}', value: 1 }
+      - eval_time: 7m
+        expr: ALERTS{alertname="RollcallTokenExpires"}
+        exp_samples: []
+
   - name: RollcallBackupOld fires when the newest backup of all members is too old
     interval: 15s
     input_series:

@@ -136,6 +136,7 @@ export const MEMBER: Questions<
 };
 
 const LARGEST_NODES = 10;
+const EXPIRING_TOKENS_MAX = 20;
 
 function examining<Found>(
   { examiner }: MemberContext,
@@ -160,6 +161,7 @@ function statusFor(
   const isOperator = status.accessMode !== 'enforce' || service.access.isOperator(party.identities);
   const work = isWhole && isOperator ? examiner?.work : undefined;
   const { requests = 0, longestMs = 0, cpuMs = 0 } = work ?? {};
+  const tokens = service.access.expiringTokens(party.identities, rootFor(party), ports.wallMs());
   return {
     // Much has the same name there.
     ...status,
@@ -172,6 +174,10 @@ function statusFor(
     confirmationAgeMs: wholeMs(status.confirmationAgeMs),
     diskFreeBytes: status.diskFreeBytes ?? 0,
     certificateEndsAt: tls?.source.current.endsAt ?? 0,
+    expiringTokens: tokens
+      .slice(0, EXPIRING_TOKENS_MAX)
+      .map(({ identity, endsAt }) => ({ name: identity.slice('token:'.length), endsAt })),
+    expiringTokenCount: tokens.length,
     corrupt: status.isCorrupt,
     clusterVersion: service.clusterVersion,
     autoUpgrade: status.isAutoUpgraded,

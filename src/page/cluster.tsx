@@ -30,6 +30,12 @@ export function ClusterPage() {
         ))}
       </ul>
       {ill.length > 0 && <WhatToDo view={view} />}
+      {view.tokenWarning !== undefined && (
+        <section class="card help">
+          <h2>Expiring tokens</h2>
+          <p>{view.tokenWarning}</p>
+        </section>
+      )}
       <dl class="numbers">
         <Figure name={sessionsInAll === 1 ? 'session' : 'sessions'} value={whole(sessionsInAll)} />
         <Figure name="nodes" value={whole(nodes)} />

@@ -101,6 +101,7 @@ export function inNamespace(service: Service, namespace: string): Service {
     isStranger: (identities) => access.isStranger(identities),
     whenCertain: (judge) => access.whenCertain(judge),
     isOperator: (identities) => access.isOperator(identities),
+    expiringTokens: (identities, _, now) => access.expiringTokens(identities, root, now),
     problem: (identities, verb, path) => access.problem(identities, verb, fullPath(root, path)),
     isShown: (identities, path) => access.isShown(identities, fullPath(root, path)),
     strangerProblem: (identities) => access.strangerProblem(identities, root),

@@ -5,7 +5,7 @@
  * event before newer read), forwarding to the leader, sessions and watches, once for all doors.
  */
 import type { TreeFigures } from '../tree/view.js';
-import type { AccessMode, IssuerRule, TokenRule, Verb } from '../types/access.js';
+import type { AccessMode, ExpiringToken, IssuerRule, TokenRule, Verb } from '../types/access.js';
 import type { CallersPage } from '../types/callers.js';
 import type { CallsPage, CallsQuestion, ServiceReport } from '../types/calls.js';
 import type { CommandKind } from '../types/command.js';
@@ -110,6 +110,12 @@ export interface Access {
   /** Why nobody who is only this may learn anything of the namespace with this root. */
   strangerProblem(identities: readonly string[], root: string): string | undefined;
   token(name: string): TokenRule | undefined;
+  /** The expiring tokens that a client in the namespace with this root may see. */
+  expiringTokens(
+    identities: readonly string[],
+    root: string,
+    now: number,
+  ): readonly ExpiringToken[];
   /** Another one after each change of a rule. */
   readonly era: object;
   /** What somebody may do can depend on the address that he comes from. */

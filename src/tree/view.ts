@@ -5,6 +5,7 @@
 
 import { SERVICES_ROOT, servicePath } from '../codec/instance.js';
 import { decodeSettings } from '../codec/settings.js';
+import type { ExpiringToken } from '../types/access.js';
 import type { TreeEvent } from '../types/event.js';
 import { type MemberId, NO_INDEX, type Revision, type SessionId } from '../types/ids.js';
 import { WHOLE_ANSWER_BYTES_MAX } from '../types/limits.js';
@@ -55,6 +56,7 @@ import {
 import { ServiceMembers } from './service-members.js';
 import type { Keeping, SessionRecord } from './sessions.js';
 import type { Registrant, TreeState } from './state.js';
+import { findExpiringTokens } from './token-expiry.js';
 
 export interface SettingsView {
   readonly settings: ServiceSettings;
@@ -230,6 +232,10 @@ export class TreeView {
   sessionWith(secretHash: Uint8Array): SessionInfo | undefined {
     const session = this.state.sessions.withSecret(secretHash);
     return session && infoOf(session);
+  }
+
+  expiringTokens(now: number): readonly ExpiringToken[] {
+    return findExpiringTokens(this.state, now);
   }
 
   *sessions(): Iterable<SessionInfo> {

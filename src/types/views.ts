@@ -254,6 +254,8 @@ export interface MemberRow {
 export interface ClusterView extends Framed {
   readonly members: readonly MemberRow[];
   readonly survival: string;
+  /** Which tokens expire soon, and what to do. Absent if the viewer may see none. */
+  readonly tokenWarning?: string;
   /** At most 200, the oldest first. */
   readonly sessions: readonly {
     readonly id: number;

@@ -3,6 +3,7 @@
  * member that answers and does not follow is as good as dead to the cluster: it counts for no majority.
  */
 import type { MemberStatusView, MemberSummary } from '../client/index.js';
+import { EXPIRY_WARNING_MS } from '../types/access.js';
 import { describeSurvival, quorumSize } from '../types/membership.js';
 import { isOpenToStrangers } from '../types/peer.js';
 
@@ -235,15 +236,12 @@ export function openPortTrouble(
   return { what, remedy: PROOF_REMEDY };
 }
 
-/** Time for whoever looks once a week. */
-const CERTIFICATE_NOTICE_MS = 14 * 86_400_000;
-
 /** Of one that ends soon, or has ended. `now`: milliseconds since 1970. */
 export function certificateTrouble(
   { name, certificateEndsAt }: Pick<MemberStatusView, 'name' | 'certificateEndsAt'>,
   now: number,
 ): Trouble | undefined {
-  if (certificateEndsAt === 0 || certificateEndsAt - now > CERTIFICATE_NOTICE_MS) return undefined;
+  if (certificateEndsAt === 0 || certificateEndsAt - now > EXPIRY_WARNING_MS) return undefined;
   const [end] = new Date(certificateEndsAt).toISOString().split('T');
   const what = certificateEndsAt > now ? `ends on ${end}` : `has ended on ${end}`;
   const remedy = `renew it, as with \`rollcall cert member ${name} --renew\``;

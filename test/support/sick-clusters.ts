@@ -65,6 +65,7 @@ export async function startSickClusters(): Promise<SickClusters> {
     missingMember(named.busy, { alert: 'RollcallMemberMissing', cluster: 'busy', name: 'r5' }),
     deafCaller(named.full),
     manyConnections(named.full),
+    expiringToken(named.full),
     ...aged.states,
   ];
   return { targets: [...targets, aged.target], states: inTurn(states) };
@@ -183,6 +184,18 @@ function manyConnections(members: TestCluster): SickState {
     return () => Promise.all(clients.map((client) => client.close()));
   };
   return { alert: 'RollcallNearLimit', cluster: 'full', receiver: 'desk', begin };
+}
+
+function expiringToken(members: TestCluster): SickState {
+  const begin = async () => {
+    // A short-lived token is reported in the second half of its TTL, while it has a session.
+    const terms = { service: 'brief', ttlMs: 12 * 60_000 };
+    const token = await clientOf(members).admin.access.createToken('brief', terms);
+    const server = clientOf(members, token);
+    await server.lock('/locks/brief').acquire();
+    return () => server.close();
+  };
+  return { alert: 'RollcallTokenExpires', cluster: 'full', receiver: 'desk', begin };
 }
 
 const start = (members: number) => startPatiently({ members });

@@ -22,9 +22,18 @@ import {
   troubleOf,
   whyNotNow,
 } from '../../words/standing.js';
+import { tokenWarning } from '../../words/tokens.js';
 import type { Command } from '../context.js';
 import { EXIT, Exit, Failure } from '../errors.js';
-import { note, paint, printFields, printLine, printObject, printTable } from '../output.js';
+import {
+  note,
+  paint,
+  printable,
+  printFields,
+  printLine,
+  printObject,
+  printTable,
+} from '../output.js';
 import { isDataFormat, type Output, parseSpanOption } from '../parse.js';
 import { readPicture, readUnhealthy } from '../picture.js';
 import { memberRow, summaryRow } from '../rows.js';
@@ -85,7 +94,7 @@ export function addTop(program: Command): void {
     .examples([['rollcall status --watch', 'the same by its new name']]);
 }
 
-async function runStatus(client: Client, flags: StatusFlags): Promise<void> {
+export async function runStatus(client: Client, flags: StatusFlags): Promise<void> {
   const { output, wait, timeout } = flags;
   const picture = wait ? await untilWhole(client, timeout) : await readPicture(client);
   const { standing, members } = picture;
@@ -101,6 +110,8 @@ async function runStatus(client: Client, flags: StatusFlags): Promise<void> {
     const trouble = view && certificateTrouble(view, Date.now());
     if (trouble) note(`${view.name}: ${trouble.what}: ${trouble.remedy}`);
   }
+  const tokens = tokenWarning(standing);
+  if (tokens !== undefined) note(printable(`${tokens.what}: ${tokens.remedy}`));
   const open = members.filter(({ member }) => openPortTrouble(member, standing) !== undefined);
   if (open.length > 0) note(openPortsNote(open));
   if (!standing.hasQuorum) throw noQuorum(picture);

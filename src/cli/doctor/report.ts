@@ -16,6 +16,7 @@ import {
   openPortTrouble,
   troubleIn,
 } from '../../words/standing.js';
+import { tokenWarning } from '../../words/tokens.js';
 import { printable } from '../output.js';
 
 const LEVELS: readonly Level[] = ['broken', 'warning'];
@@ -98,7 +99,7 @@ const CLOCK_MS_MAX = 500;
 
 const LOOKS = [
   ...[lookAtMembers, lookAtQuorum, lookAtServices, lookAtPorts],
-  ...[lookAtClocks, lookAtVersions, lookAtCertificates, lookAtAccess],
+  ...[lookAtClocks, lookAtVersions, lookAtCertificates, lookAtAccess, lookAtTokens],
 ];
 
 function lookAtMembers({ members, status }: ClusterFacts): Finding[] {
@@ -216,6 +217,11 @@ function lookAtAccess({ members, status }: ClusterFacts): Finding[] {
     if (trouble === undefined) return [];
     return [{ check: 'access', level: 'warning', who: member.name, ...trouble }];
   });
+}
+
+function lookAtTokens({ status }: ClusterFacts): Finding[] {
+  const warning = tokenWarning(status);
+  return warning === undefined ? [] : [{ check: 'access', level: 'warning', who: '', ...warning }];
 }
 
 function lookAtCertificates({ members, now }: ClusterFacts): Finding[] {

@@ -1,7 +1,7 @@
 /** Where roles are asked about what does not pass the log: reads, watches, and what doors answer by themselves. */
 import { SERVICES_ROOT } from '../../codec/instance.js';
 import type { State } from '../../tree/tree.js';
-import type { IssuerRule, TokenRule, Verb } from '../../types/access.js';
+import type { ExpiringToken, IssuerRule, TokenRule, Verb } from '../../types/access.js';
 import { fullPath } from '../../types/namespace.js';
 import { READ } from '../../types/node.js';
 import { parentPath, ROOT } from '../../types/path.js';
@@ -66,6 +66,21 @@ export class Gate implements Access {
 
   token(name: string): TokenRule | undefined {
     return this.#state.tree.rights.token(name);
+  }
+
+  /** A client sees its own token, and those of a namespace whose audit log it may read. */
+  expiringTokens(
+    identities: readonly string[],
+    root: string,
+    now: number,
+  ): readonly ExpiringToken[] {
+    const { tree } = this.#state;
+    const { rights } = tree;
+    return tree.expiringTokens(now).filter((token) => {
+      if (root !== ROOT && token.root !== root) return false;
+      if (rights.mode !== 'enforce' || identities.includes(token.identity)) return true;
+      return rights.may(identities, 'operate', token.root);
+    });
   }
 
   get era(): object {

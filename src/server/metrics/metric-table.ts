@@ -43,6 +43,10 @@ const GAUGES: Plain = {
   ],
   disk_free_bytes: ['Free bytes on the disk of the data directory.', (r) => r.disk?.freeBytes],
   disk_total_bytes: ['Size of the disk of the data directory.', (r) => r.disk?.totalBytes],
+  access_tokens_expiring: [
+    'Tokens of all namespaces that expire soon, or have just expired.',
+    (r) => r.expiringTokens,
+  ],
   checkpoint_index: ['Revision of the state on disk.', (r) => r.checkpoint.index],
   checkpoint_age_seconds: [
     'Time since the latest checkpoint, or since the start.',

@@ -62,6 +62,8 @@ export interface Reading {
   readonly failuresSurvived: number;
   /** Voters and others that are silent, in quarantine, or have a disk that stalls. */
   readonly membersMissing: number;
+  /** Tokens of all namespaces that expire soon, or have just expired. */
+  readonly expiringTokens: number;
   readonly connections: Traffic & Pick<Connections, 'current' | 'limit' | 'opened' | 'refused'>;
   /** What all share, by name. */
   readonly shared: Readonly<Record<string, { readonly used: number; readonly limit: number }>>;
@@ -140,6 +142,7 @@ export function createReader(
       callers: countCallers(core.parts.clients.connections, clock.nowMs()),
       failuresSurvived: failuresSurvived(member),
       membersMissing: member.members().filter((one) => !takesPart(one)).length,
+      expiringTokens: tree.expiringTokens(clock.wallMs()).length,
       connections: { current, limit, opened, refused, ...connections.traffic() },
       shared: sharedBy(member),
       peers: peers().map((peer) => ({ ...peer, name: core.peers.nameOf(peer.id) })),

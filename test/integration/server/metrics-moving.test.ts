@@ -50,6 +50,7 @@ const ELSEWHERE = new Set([
   'rollcall_backup_age_seconds',
   'rollcall_backup_interval_seconds',
   'rollcall_access_lacks_total',
+  'rollcall_access_tokens_expiring',
 ]);
 
 const cleanups: (() => unknown)[] = [];

@@ -17,6 +17,7 @@ const OPEN_GATE = {
   strangerProblem: () => undefined,
   sign: (said: string) => said,
   token: () => undefined,
+  expiringTokens: () => [],
   issuers: new Map(),
   era: {},
   heedsAddresses: false,

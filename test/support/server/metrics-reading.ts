@@ -46,6 +46,7 @@ export const SOURCE: Reading = {
   calls: { services: [{ service: 'web', times: called(1, 2_000) }], taken: 3, refused: 1 },
   callers: { current: 20, behind: 2, stale: 1, behindMs: 1_500 },
   failuresSurvived: 1,
+  expiringTokens: 2,
   membersMissing: 0,
   confirmationAgeMs: 250,
   log: { bytes: 4096, segments: 1, firstIndex: 17, waitingMs: 3 },

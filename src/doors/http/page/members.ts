@@ -18,6 +18,7 @@ import {
   troubleIn,
   troubleOf,
 } from '../../../words/standing.js';
+import { tokenWarning } from '../../../words/tokens.js';
 import { asSentence } from './sentence.js';
 import { AGE_MS_MAX, type Sight } from './sight.js';
 
@@ -88,6 +89,9 @@ export function memberProblems(sight: Sight, { standing, members }: Picture): Pr
     const text = isKnown ? `${name} ${what}: ${survival}` : `${name} ${what}`;
     problems.push({ level: 'risk', word: 'RISK', text, since: from, ...WHAT_TO_DO });
   }
+  const tokens = tokenWarning(standing);
+  if (tokens !== undefined)
+    problems.push({ level: 'risk', word: 'TOKEN', text: tokens.what, since: 0, ...WHAT_TO_DO });
   return problems;
 }
 
@@ -132,7 +136,9 @@ export async function clusterView(sight: Sight): Promise<Omit<ClusterView, 'fram
       return { ...shown, nodes: ephemeralCount, opened: openedTime, isDetached: detached };
     },
   );
+  const tokens = picture && tokenWarning(picture.standing);
   return {
+    ...(tokens && { tokenWarning: asSentence(`${tokens.what}: ${tokens.remedy}`) }),
     members: picture?.members.map((row) => rowOf(row, picture)) ?? [],
     survival: survivalIn(picture),
     sessions,

@@ -42,7 +42,15 @@ function member(name: string, change: Change = {}, view: object | null = {}): Me
   ) as unknown as Examination;
   const peers = { peerAddress: `${name}:8656`, configuredAddress: `${name}:8656` };
   const builds = { version: '0.1.0', knownVersion: 8 };
-  const shown = { name, leader: 'r1', hasQuorum: true, certificateEndsAt: 0, ...builds, ...view };
+  const shown = {
+    name,
+    leader: 'r1',
+    hasQuorum: true,
+    certificateEndsAt: 0,
+    expiringTokens: [],
+    ...builds,
+    ...view,
+  };
   return {
     member: {
       ...{ name, role: view === null ? 'unreachable' : 'follower', voter: true },

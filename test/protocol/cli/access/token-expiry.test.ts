@@ -1,0 +1,149 @@
+/** Expiring tokens: which are reported, to whom and where, and how `why` explains the departure. */
+import { createHash } from 'node:crypto';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { runStatus } from '../../../../src/cli/commands/status.js';
+import { describeWhy, readWhyFacts } from '../../../../src/cli/commands/why.js';
+import { findAll } from '../../../../src/cli/doctor/report.js';
+import type { Client } from '../../../../src/client/index.js';
+import { tokenText } from '../../../../src/codec/token.js';
+import { services } from '../../../../src/rpc/definitions.js';
+import { TOKEN_EXPIRED } from '../../../../src/types/record.js';
+import { connect } from '../../../support/client.js';
+import { HttpHarness } from '../../../support/doors/http/asking.js';
+import { mentioning } from '../../../support/errors.js';
+
+const SECRET = 's'.repeat(43);
+const MINUTE = 60_000;
+const HOUR = 60 * MINUTE;
+const DAY = 24 * HOUR;
+const AT = { address: '10.0.0.1', port: 80 };
+
+let http: HttpHarness;
+let admin: Client;
+const clients: Client[] = [];
+
+const bearer = (name: string) => ({ authorization: `Bearer ${tokenText(name, SECRET)}` });
+
+function clientOf(name: string): Client {
+  clients.push(connect(http.harness.address, { token: tokenText(name, SECRET) }));
+  return clients.at(-1)!;
+}
+
+interface Token {
+  readonly role?: string;
+  readonly ttlMs?: number;
+  /** Time until the expiry; default: it does not expire. */
+  readonly leftMs?: number;
+  readonly namespace?: string;
+}
+
+/** Writes the rule itself, so that a token can be of any age. */
+async function addToken(name: string, { role = 'service:web', ttlMs, leftMs, namespace }: Token) {
+  const hash = createHash('sha256').update(SECRET).digest('hex');
+  const endsAt = leftMs === undefined ? 0 : Math.floor(http.harness.time.wallMs()) + leftMs;
+  const rule = { kind: 'token', name, roles: [role], hash, endsAt, ttlMs };
+  const headers = { ...bearer('admin'), 'rollcall-namespace': namespace ?? '' };
+  await http.harness.call(services.Access.SetRule, { rule }, name === 'admin' ? {} : headers);
+}
+
+const warnedOf = async (client: Client) =>
+  (await client.status()).expiringTokens.map(({ name }) => name);
+
+async function fetchText(path: string, token: string): Promise<string> {
+  return (await fetch(http.base + path, { headers: bearer(token) })).text();
+}
+
+beforeEach(async () => {
+  http = await HttpHarness.start();
+  await addToken('admin', { role: 'admin' });
+  admin = clientOf('admin');
+  await admin.admin.access.setMode('enforce', { acceptStrangersAsMembers: true });
+});
+
+afterEach(async () => {
+  await Promise.all(clients.splice(0).map((client) => client.close()));
+  await http.stop();
+});
+
+test('a token is reported from two weeks, or half its TTL, before its expiry until a day after', async () => {
+  await addToken('forever', {});
+  await addToken('far', { ttlMs: 365 * DAY, leftMs: 14 * DAY + HOUR });
+  await addToken('near', { ttlMs: 365 * DAY, leftMs: 14 * DAY - HOUR });
+  await addToken('unknown-ttl', { leftMs: 13 * DAY });
+  await addToken('fresh-week', { ttlMs: 7 * DAY, leftMs: 4 * DAY });
+  await addToken('old-week', { ttlMs: 7 * DAY, leftMs: 3 * DAY });
+  await addToken('just-expired', { ttlMs: 30 * DAY, leftMs: -23 * HOUR });
+  await addToken('long-expired', { ttlMs: 30 * DAY, leftMs: -25 * HOUR });
+  expect(await warnedOf(admin)).toEqual(['just-expired', 'old-week', 'unknown-ttl', 'near']);
+});
+
+test('a one-hour token is reported only in its second half, while a session uses it', async () => {
+  await addToken('fresh', { ttlMs: HOUR, leftMs: 40 * MINUTE });
+  await addToken('used', { ttlMs: HOUR, leftMs: 20 * MINUTE });
+  await addToken('unused', { ttlMs: HOUR, leftMs: 20 * MINUTE });
+  await addToken('expired', { ttlMs: HOUR, leftMs: -MINUTE });
+  for (const id of ['fresh', 'used']) await clientOf(id).register('web', AT, { id });
+  expect(await warnedOf(admin)).toEqual(['used']);
+});
+
+test('a client is warned only of its own token and of namespaces that it operates', async () => {
+  await admin.admin.createNamespace('staging');
+  const due = { ttlMs: 365 * DAY, leftMs: DAY };
+  await addToken('web', due);
+  await addToken('ci', { ...due, leftMs: 2 * DAY, namespace: 'staging' });
+  await addToken('caller', { role: 'caller' });
+  await addToken('operator', { role: 'operator' });
+  await addToken('admin2', { role: 'admin', namespace: 'staging' });
+  expect(await warnedOf(admin)).toEqual(['web', 'staging/ci']);
+  expect(await warnedOf(clientOf('operator'))).toEqual(['web']);
+  expect(await warnedOf(clientOf('web'))).toEqual(['web']);
+  expect(await warnedOf(clientOf('staging/admin2'))).toEqual(['staging/ci']);
+  expect(await clientOf('caller').status()).toMatchObject({
+    expiringTokens: [],
+    expiringTokenCount: 0,
+  });
+});
+
+test('status, doctor, the web UI and the metric warn 40 s before an expiry', async () => {
+  await addToken('fleet', { ttlMs: 365 * DAY, leftMs: 40_000 });
+  await addToken('caller', { role: 'caller' });
+  const advice = mentioning('fleet expires in', 'access token create fleet --replace');
+
+  vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  const notes = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => void vi.restoreAllMocks());
+  await runStatus(admin, { output: 'json' });
+  expect(notes.mock.calls.join('')).toEqual(advice);
+
+  const facts = { status: await admin.status(), members: [], unhealthy: [], now: Date.now() };
+  expect(findAll(facts).filter(({ check }) => check === 'access')).toMatchObject([
+    { level: 'warning', what: mentioning('fleet'), remedy: mentioning('--replace') },
+  ]);
+
+  expect(JSON.parse(await fetchText('/ui/views/cluster', 'admin')).tokenWarning).toEqual(advice);
+  expect(JSON.parse(await fetchText('/ui/views/now', 'admin')).problems).toContainEqual(
+    expect.objectContaining({ word: 'TOKEN', text: mentioning('fleet') }),
+  );
+  for (const path of ['/ui/views/cluster', '/ui/views/now', '/metrics'])
+    expect(await fetchText(path, 'caller')).not.toContain('fleet');
+  expect(await fetchText('/metrics', 'caller')).toContain('\nrollcall_access_tokens_expiring 1\n');
+
+  await addToken('fleet', { ttlMs: 365 * DAY, leftMs: 365 * DAY });
+  expect(await fetchText('/metrics', 'caller')).toContain('\nrollcall_access_tokens_expiring 0\n');
+});
+
+test('why names the expiry for SDK and TTL registrations, and not for an earlier exit', async () => {
+  await addToken('brief', { ttlMs: 5_000, leftMs: 5_000 });
+  const server = clientOf('brief');
+  await (await server.register('web', AT, { id: 'stopped' })).close();
+  await server.register('web', AT, { id: 'sdk' });
+  await http.put('/services/web/instances/rest?ttl=8s', AT, bearer('brief'));
+  const departures = () => admin.admin.departures('web');
+  await http.harness.advanceUntil(async () => (await departures()).length === 3);
+  const causes = Object.fromEntries((await departures()).map(({ id, why }) => [id, why]));
+  expect(causes).toEqual({ stopped: '', sdk: TOKEN_EXPIRED, rest: TOKEN_EXPIRED });
+  const facts = await readWhyFacts(admin, { service: 'web', id: 'sdk' });
+  const text = describeWhy(facts, Date.now()).join('\n');
+  expect(text).toEqual(mentioning('its token expired', '--replace'));
+  expect(text).not.toContain('killed');
+});
