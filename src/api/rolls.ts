@@ -7,7 +7,7 @@ import { instancePath, servicePath } from '../codec/instance.js';
 import type { RollPort, RollSet, RollWait, RollWhole } from '../roll/port.js';
 import { MEMBER_ITSELF } from '../types/access.js';
 import { RollcallError } from '../types/errors.js';
-import { madeOnce } from '../types/groups.js';
+import { groupBy, madeOnce } from '../types/groups.js';
 import { historyToken } from '../types/history.js';
 import type { Instance } from '../types/instance.js';
 import { SLOW_READERS_WITHIN_MS } from '../types/limits.js';
@@ -31,10 +31,9 @@ const ALL = '';
 
 type Services = RollWhole['services'];
 
-/** Service names by their lower-case form. Of names that differ only in case, the first wins. */
-const namesByLowerCase = madeOnce(
-  (services: Services) =>
-    new Map([...services.keys()].reverse().map((name) => [name.toLowerCase(), name])),
+/** Service names by their lower-case form. */
+const namesByLowerCase = madeOnce((services: Services) =>
+  groupBy(services.keys(), (name) => name.toLowerCase()),
 );
 
 export class Rolls implements RollPort<Party> {
@@ -66,12 +65,27 @@ export class Rolls implements RollPort<Party> {
     return this.#shownTo(reader, await withSet(this.#wholeIn(reader), (set) => nextOf(set, wait)));
   }
 
-  /** The registered name of a service, for case-insensitive protocols; `name` if there is none. */
+  /**
+   * The name to authorize and read, for case-insensitive protocols: the registered spelling, or
+   * else one that the reader may read. Services that it may not read never affect the result.
+   */
   async spelled(name: string, reader: Party): Promise<string> {
-    const { instances } = await withSet(this.#setOf(name, reader), currentOf);
-    if (instances.length > 0) return name;
+    const problem = serviceProblem(name);
+    if (problem !== undefined) throw problem;
+    const { access } = this.#context.service;
+    const mayRead = (service: string): boolean => {
+      const path = fullPath(rootFor(reader), servicePath(service));
+      const { identities } = reader;
+      return access.allows(identities, 'read', path) && access.isShown(identities, path);
+    };
+    if (mayRead(name)) {
+      const { instances } = await withSet(this.#setOf(name, reader), currentOf);
+      if (instances.length > 0) return name;
+    }
     const { services } = await withSet(this.#wholeIn(reader), currentOf);
-    return namesByLowerCase(services).get(name.toLowerCase()) ?? name;
+    const lowerCase = name.toLowerCase();
+    const registered = namesByLowerCase(services).get(lowerCase) ?? [];
+    return [...registered, name, lowerCase].find(mayRead) ?? name;
   }
 
   /** `hear` is called whenever the set may be another, at once and for all who follow it. */

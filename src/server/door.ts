@@ -103,6 +103,7 @@ export function inNamespace(service: Service, namespace: string): Service {
     isOperator: (identities) => access.isOperator(identities),
     expiringTokens: (identities, _, now) => access.expiringTokens(identities, root, now),
     problem: (identities, verb, path) => access.problem(identities, verb, fullPath(root, path)),
+    allows: (identities, verb, path) => access.allows(identities, verb, fullPath(root, path)),
     isShown: (identities, path) => access.isShown(identities, fullPath(root, path)),
     strangerProblem: (identities) => access.strangerProblem(identities, root),
     token: (name) => access.token(name),

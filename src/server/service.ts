@@ -99,6 +99,8 @@ export interface Asker {
 export interface Access {
   /** Why they may not; undefined: they may, or it is only reported. */
   problem(identities: readonly string[], verb: Verb, path: string): string | undefined;
+  /** Whether `problem` would allow it. It reports no denial, so it suits filters. */
+  allows(identities: readonly string[], verb: Verb, path: string): boolean;
   /** Whether the access lists of a node, and of those above it, let them see it; rules are another matter. */
   isShown(identities: readonly string[], path: string): boolean;
   /** Rules are enforced, and they have no role. */

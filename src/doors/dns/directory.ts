@@ -16,7 +16,7 @@ import type { Directory } from './names.js';
 const WATCH = { type: 'watch', id: 1, watch: 1, timeoutMs: 0 } as const;
 const AGAIN_MS = 250;
 
-export class LiveDirectory implements Directory, CallSink {
+export class LiveDirectory implements CallSink {
   readonly #context: CallContext;
   #names = new Set<string>();
   /** What parts of a snapshot have shown so far. */
@@ -46,13 +46,15 @@ export class LiveDirectory implements Directory, CallSink {
     return () => void this.#waiting.delete(tell);
   }
 
-  find(name: string): string | undefined {
-    const found = this.#indexed().services.get(spelling(name));
-    return found?.find((one) => one.toLowerCase() === name) ?? found?.[0];
-  }
-
-  endsSome(name: string): boolean {
-    return this.#indexed().ends.has(spelling(name));
+  /** The directory of one client. Services that it may not read do not exist there. */
+  filter(mayRead: (service: string) => boolean): Directory {
+    return {
+      find: (name) => {
+        const found = this.#indexed().services.get(spelling(name))?.filter(mayRead);
+        return found?.find((one) => one.toLowerCase() === name) ?? found?.[0];
+      },
+      endsSome: (name) => this.#indexed().ends.get(spelling(name))?.some(mayRead) === true,
+    };
   }
 
   deliver(batch: readonly Delivery[]): void {
@@ -136,16 +138,19 @@ export class LiveDirectory implements Directory, CallSink {
 
 interface Index {
   readonly services: ReadonlyMap<string, readonly string[]>;
-  /** What follows the dots in their names. */
-  readonly ends: ReadonlySet<string>;
+  /** Services by each suffix that follows a dot in their names. */
+  readonly ends: ReadonlyMap<string, readonly string[]>;
 }
 
 function indexOf(names: Iterable<string>): Index {
   const services = groupBy(names, spelling);
-  const ends = new Set<string>();
-  for (const key of services.keys())
-    for (let dot = key.indexOf('.'); dot >= 0; dot = key.indexOf('.', dot + 1))
-      ends.add(key.slice(dot + 1));
+  const ends = new Map<string, string[]>();
+  for (const [key, spellings] of services)
+    for (let dot = key.indexOf('.'); dot >= 0; dot = key.indexOf('.', dot + 1)) {
+      const end = key.slice(dot + 1);
+      if (!ends.has(end)) ends.set(end, []);
+      ends.get(end)!.push(...spellings);
+    }
   return { services, ends };
 }
 

@@ -68,16 +68,19 @@ export class Zone {
   async answer(question: Question, asker: Asker, bytesMax: number): Promise<Reply | Rcode> {
     const { party } = asker;
     const { name } = question;
-    const { zones, directory } = this.#terms;
+    const { zones, service: member } = this.#terms;
     const zone = zones.find((one) => name === one || name.endsWith(`.${one}`));
     if (zone === undefined) return RCODE.refused;
     const place = { question, zone, bytesMax };
     const below = name.slice(0, Math.max(0, name.length - zone.length - 1));
-    const meaning = meaningOf(below, directory);
-    if (meaning === undefined) {
-      const isRefused = await this.#isRefused(party, below);
-      return isRefused ? RCODE.refused : this.#write(place, this.#nobody(zone));
+    let meaning = this.#resolve(below, party);
+    if (meaning === 'denied') {
+      // The client may have been granted a role at another member a moment ago.
+      await new Promise<void>((resolve) => member.access.whenCertain(resolve));
+      meaning = this.#resolve(below, party);
     }
+    if (meaning === 'denied') return RCODE.refused;
+    if (meaning === 'absent') return this.#write(place, this.#nobody(zone));
     if (meaning.type !== 'service') return this.#write(place, this.#fixed(meaning, place));
     const set = await this.#terms.rolls.read(meaning.service, party);
     const { instances } = set;
@@ -88,13 +91,18 @@ export class Zone {
     return reply;
   }
 
-  /** Whoever may not read a service does not learn whether there is one. He may have been given the role a moment ago. */
-  async #isRefused({ identities }: Party, name: string): Promise<boolean> {
-    const { access } = this.#terms.service;
-    const problem = () => access.problem(identities, 'read', servicePath(name));
-    if (problem() === undefined) return false;
-    await new Promise<void>((resolve) => access.whenCertain(resolve));
-    return problem() !== undefined;
+  /** Resolves a name among the services that the client may read, so that it reveals no others. */
+  #resolve(name: string, { identities }: Party): Meaning | 'absent' | 'denied' {
+    const { directory, service: member } = this.#terms;
+    const mayRead = (service: string) =>
+      member.access.allows(identities, 'read', servicePath(service));
+    const meaning = meaningOf(name, directory.filter(mayRead));
+    if (meaning !== undefined) return meaning;
+    // `_web._tcp` and `canary.web` are authorized as `web`, also while it is not registered.
+    const find = (service: string) => (mayRead(service) ? service : undefined);
+    if (meaningOf(name, { find, endsSome: () => false }) !== undefined) return 'absent';
+    const denial = member.access.problem(identities, 'read', servicePath(name));
+    return denial === undefined ? 'absent' : 'denied';
   }
 
   #ofService({ instances, settings }: RollSet, choice: string, place: Place): Reply {

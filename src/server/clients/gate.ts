@@ -37,6 +37,11 @@ export class Gate implements Access {
     return isAllowed ? undefined : this.note(identities, why);
   }
 
+  allows(identities: readonly string[], verb: Verb, path: string): boolean {
+    const { rights } = this.#state.tree;
+    return rights.mode !== 'enforce' || rights.may(identities, verb, path);
+  }
+
   isShown(identities: readonly string[], path: string): boolean {
     const { tree } = this.#state;
     for (let at: string | undefined = path; at !== undefined; at = parentPath(at)) {

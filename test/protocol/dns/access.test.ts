@@ -53,3 +53,20 @@ test('where rules are enforced a network needs a role, and has what the role giv
   await access.remove('holder', 'anonymous');
   expect(await codesOf('web')).toEqual(['REFUSED']);
 });
+
+test('no form of a name reveals a service that the client may not read', async () => {
+  const { access } = roll.admin;
+  await roll.register('orders.eu', { port: 80, address: '10.0.0.3' }, { static: true });
+  await access.setRole('proxies', ['read web*']);
+  await access.setRoles('anonymous', ['proxies']);
+  expect(await codesOf('_grpc_config.db', 'eu')).toEqual(['REFUSED', 'REFUSED']);
+  expect(await codesOf('web.db', 'web.nobody')).toEqual(['NXDOMAIN', 'NXDOMAIN']);
+});
+
+test('a name is authorized as its service, whether that is registered or not', async () => {
+  const { access } = roll.admin;
+  await access.setRole('proxies', ['read web', 'read gone']);
+  await access.setRoles('anonymous', ['proxies']);
+  expect(await codesOf('WEB', '_grpc_config.web')).toEqual(['NOERROR', 'NOERROR']);
+  expect(await codesOf('_gone._tcp', 'canary.gone')).toEqual(['NXDOMAIN', 'NXDOMAIN']);
+});

@@ -11,6 +11,7 @@ const logger = { debug() {}, info() {}, warn() {}, error() {} };
 const OPEN_GATE = {
   problem: () => undefined,
   isShown: () => true,
+  allows: () => true,
   isStranger: () => false,
   isOperator: () => false,
   whenCertain: (judge: () => void) => judge(),
