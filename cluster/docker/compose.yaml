@@ -21,6 +21,8 @@ x-environment: &environment
   ROLLCALL_JOIN: r1:8656,r2:8656,r3:8656
   # Only containers of this network reach the members, and each of them may do everything.
   ROLLCALL_INSECURE: 'true'
+  # The alias under which Prometheus calls the HTTP API.
+  ROLLCALL_ALLOWED_HOSTS: members
   # One each hour. All members may use the same folder.
   ROLLCALL_BACKUP_DIR: /var/backups/rollcall
 

@@ -23,6 +23,7 @@ scrape_configs:
     static_configs:
       - targets: [node-exporter:9100]
     # Members say where servers are. One name for all members: a URL for each would keep what a dead one said last.
+    # Without a token or TLS, members need that name in --allowed-hosts.
     http_sd_configs:
       - url: http://members:8657/api/v1/prometheus
         refresh_interval: 30s

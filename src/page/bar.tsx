@@ -8,6 +8,7 @@ import { ask } from './member.js';
 import { recall, remember } from './memory.js';
 import { personOf } from './people.js';
 import { go, hrefOf, type Page, place, refine } from './place.js';
+import { storeSessionKey } from './session-keys.js';
 import { Sign } from './signs.js';
 
 const TABS: readonly (readonly [Exclude<Page, 'find'>, string])[] = [
@@ -135,7 +136,8 @@ function Menu() {
   }, []);
   const { who = '', may } = frame.value ?? {};
   const signOut = async () => {
-    await ask('session', { method: 'DELETE' });
+    // Without its key the session is unusable, even if the member cannot be reached.
+    await ask('session', { method: 'DELETE' }).finally(() => storeSessionKey(''));
     tryNow();
   };
   return (

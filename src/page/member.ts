@@ -1,5 +1,6 @@
 /** Asks the member that showed this page, and tells what went wrong in its own words. Everything is relative to the page. */
 import { place, type Query, withQuery } from './place.js';
+import { keyHeaders } from './session-keys.js';
 
 /** What a member says of a failure: a problem document, or that nobody answered. */
 export class Refusal extends Error {
@@ -37,6 +38,7 @@ export async function ask(path: string, asking: Asking = {}): Promise<Response> 
     cache: 'no-cache',
     headers: {
       ...(namespace === undefined ? {} : { 'rollcall-namespace': namespace }),
+      ...keyHeaders(),
       ...asking.headers,
     },
   }).catch((error: unknown) => {

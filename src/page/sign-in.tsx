@@ -3,6 +3,7 @@ import { useSignal } from '@preact/signals';
 import { Command } from './commands.js';
 import { frame, refusal, tryNow } from './feed.js';
 import { ask } from './member.js';
+import { storeSessionKey } from './session-keys.js';
 
 export function SignIn() {
   const token = useSignal('');
@@ -11,11 +12,12 @@ export function SignIn() {
     event.preventDefault();
     said.value = '';
     try {
-      await ask('session', {
+      const response = await ask('session', {
         method: 'POST',
         headers: { 'content-type': 'application/json' },
         body: JSON.stringify({ token: token.value.trim() }),
       });
+      storeSessionKey((await response.json()).key);
       refusal.value = undefined;
       tryNow();
     } catch (error) {

@@ -37,6 +37,8 @@ export interface DoorContext {
   readonly ownerHash?: string | undefined;
   /** Everybody may read the metrics, whatever the rules of access say. */
   readonly isMetricsOpen?: boolean | undefined;
+  /** Host names that HTTP clients may use without a token, besides those of the members. */
+  readonly allowedHosts?: readonly string[] | undefined;
   /** Left out: clients come without TLS. */
   readonly tls?: DoorTls | undefined;
   /** Left out: the member lives in another's process, whose machine is not its business. */

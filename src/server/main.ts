@@ -154,6 +154,8 @@ export interface MemberConfig {
   readonly recentLog?: Pick<RecentLog, 'since'>;
   /** Everybody may read them, whatever the rules of access say. */
   readonly isMetricsOpen?: boolean | undefined;
+  /** Host names that HTTP clients may use without a token, besides those of the members. */
+  readonly allowedHosts?: readonly string[] | undefined;
   /** Of clients, at once; CONNECTIONS_MAX when left out. */
   readonly maxConnections?: number;
   readonly tuning?: Partial<Tuning>;
@@ -403,6 +405,7 @@ async function openDoors(
   const context = {
     ...{ service, metrics, registry, logger, tls, ownerHash },
     ...{ isMetricsOpen, examiner, time },
+    allowedHosts: config.allowedHosts,
   };
   const doors: OpenDoor[] = [];
   for (const [i, { open, listen, choices, beside }] of config.doors.entries()) {

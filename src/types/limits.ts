@@ -311,6 +311,12 @@ export const HTTP_REQUEST_MS_MAX = 30_000;
 export const HTTP_UNREAD_MS_MAX = 30_000;
 /** Guests' connections without a request: their programs keep them for a minute and a half, and take them to be open. */
 export const HTTP_GUEST_IDLE_MS_MAX = 120_000;
+/** Sessions of the web UI at one member, each at most 4 KiB: more than a cluster has operators. */
+export const UI_SESSIONS_MAX = 1_000;
+/** A session of the web UI expires after this long without a request or an open stream. */
+export const UI_SESSION_IDLE_MS_MAX = 30 * 60_000;
+/** A session of the web UI expires this long after sign-in, whatever its use: one shift. */
+export const UI_SESSION_MS_MAX = 8 * 3_600_000;
 /** Registrations by Consul's API that a member remembers, some hundred bytes each: more than machines have services. */
 export const CONSUL_REGISTERED_MAX = 10_000;
 /** Servers that a member looks after at once, a connection or two each: those that do not answer must not keep it from the others. */

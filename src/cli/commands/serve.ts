@@ -83,6 +83,7 @@ export function addMemberFlags(command: Command): Command {
       'accept other machines without certificates: anybody who reaches these ports can do everything',
     )
     .option('--open-metrics', 'let everybody read /metrics, also once rules are enforced')
+    .option('--allowed-hosts <names>', 'further host names for HTTP clients without a token or TLS')
     .option('--max-connections <n>', 'clients connected at once (default: 20000)')
     .option('--backup-dir <dir>', 'folder for automatic backups')
     .option('--backup-every <duration>', 'how often (default: 1h)')

@@ -15,6 +15,7 @@ import { holderOf, type SharedCount } from '../../types/shares.js';
 import type { Waiters } from '../web/bounds.js';
 import { type Line, lineOf } from './answer.js';
 import { problemOf } from './problem.js';
+import type { UiSession } from './ui-sessions.js';
 import type { Exchange } from './visitors.js';
 
 const ALIVE_MS = 5_000;
@@ -49,6 +50,8 @@ export class EventStream {
   readonly #holder: string;
   /** When what he has shown ends, milliseconds since 1970; 0: never. */
   readonly #endsAt: number;
+  /** An open stream keeps its UI session from idling, and ends with it. */
+  readonly #session: UiSession | undefined;
   /** Of the rules by which he was let in. */
   readonly #era: object;
   readonly #over = new AbortController();
@@ -70,12 +73,13 @@ export class EventStream {
   constructor(c: Context<Exchange>, parts: StreamParts, aliveMs = ALIVE_MS) {
     this.#out = c.env.outgoing as ServerResponse;
     this.#sink = this.#out;
-    const { identities, endsAt } = c.get('visitor');
+    const { identities, endsAt, session } = c.get('visitor');
     this.#line = lineOf(c.env.incoming!);
     this.#leave = parts.waiters.enter(this.#line, identities);
     this.#parts = parts;
     this.#holder = holderOf(identities);
     this.#endsAt = endsAt;
+    this.#session = session;
     this.#era = parts.access.era;
     this.#begun = new Promise((resolve, reject) => {
       this.#begin = resolve;
@@ -180,6 +184,10 @@ export class EventStream {
   #beat(): void {
     const { ports, access } = this.#parts;
     const hasEnded = this.#endsAt > 0 && this.#endsAt <= ports.wallMs();
+    if (this.#session?.touch() === false)
+      return this.fail(
+        new RollcallError('UNAUTHENTICATED', 'the session has ended: sign in again'),
+      );
     if (hasEnded || access.era !== this.#era) return this.fail(askAgain());
     if (!this.#isFull) return this.write(`${this.#place}: alive\n\n`);
     // Its connection may be read all the same, for the sake of others on it.

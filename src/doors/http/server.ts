@@ -24,6 +24,7 @@ import { Entrance, type Guest } from '../entrance.js';
 import { full } from '../listening.js';
 import { Unread } from '../unread.js';
 import { oneByOne, Turns } from '../web/bounds.js';
+import { HostCheck } from '../web/host-check.js';
 import { createApi } from './api.js';
 import { Http2 } from './http2.js';
 import { servePage } from './page/files.js';
@@ -157,7 +158,7 @@ export function createRoutes(
     return next();
   });
   servePage(app);
-  serveSession(app, { service, visitors });
+  serveSession(app, visitors);
   app.use(letting(context, visitors, room));
   app.get('/metrics', async (c) => {
     const text = await registry.metrics();
@@ -186,6 +187,7 @@ function letting(
   room?: Room,
 ): MiddlewareHandler<Exchange> {
   const { service, metrics, isMetricsOpen } = context;
+  const hosts = new HostCheck(context);
   return async (c, next) => {
     const request = c.env?.incoming;
     if (request === undefined) return next();
@@ -201,7 +203,9 @@ function letting(
     const visitor = await visitors.identify(request, proven);
     if (visitor instanceof RollcallError) return answer(c, visitor);
     const isStranger = isForMetrics || (await isUnknown(service, visitor));
-    const why = isStranger ? readerProblem(service, visitor) : undefined;
+    // A client without a role gets 401 under any host name, so that the UI offers to sign in.
+    const denial = isStranger ? readerProblem(service, visitor) : undefined;
+    const why = denial ?? hosts.validate(request, visitor.identities);
     if (why !== undefined) return answer(c, why);
     if (isForMetrics) return next();
     c.set('visitor', visitor);

@@ -2,17 +2,21 @@
  * Who asks over HTTP: where from, and what he has proven. Until access rules are enforced, whoever sits at the member's own machine
  * is trusted with more than others, so a page of a stranger that his browser shows must not speak for him.
  */
+import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
-import { isIP, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import type { HttpBindings } from '@hono/node-server';
 import type { DoorContext } from '../../server/door.js';
 import type { Service } from '../../server/service.js';
 import { Bearers } from '../../trust/bearers.js';
-import { formatHostPort, hostOf, isLoopback, plainAddress } from '../../types/address.js';
+import { formatHostPort, isLoopback, plainAddress } from '../../types/address.js';
 import { RollcallError } from '../../types/errors.js';
 import type { SharedCount } from '../../types/shares.js';
+import { UI_SESSION_HEADER } from '../../types/ui-headers.js';
 import { isFromThisMachine } from '../listening.js';
 import type { Turns } from '../web/bounds.js';
+import { parseHostName } from '../web/host-check.js';
+import { type UiSession, UiSessions } from './ui-sessions.js';
 
 export interface Visitor {
   readonly identities: readonly string[];
@@ -23,6 +27,8 @@ export interface Visitor {
   readonly hasProof: boolean;
   /** Of his token, milliseconds since 1970; 0: never. */
   readonly endsAt: number;
+  /** The session of the web UI that authenticated the request, if one did. */
+  readonly session?: UiSession;
 }
 
 /** A request with who makes it. Without a connection there is no `incoming`. */
@@ -39,6 +45,7 @@ export interface Exchange {
 export type Asked = Pick<IncomingMessage, 'headers' | 'socket' | 'method' | 'httpVersion'>;
 
 export class Visitors {
+  readonly sessions: UiSessions;
   readonly #bearers: Bearers;
   readonly #service: Service;
 
@@ -46,15 +53,47 @@ export class Visitors {
     const { service, metrics, logger, ownerHash, time } = terms;
     const { access } = service;
     this.#service = service;
+    this.sessions = new UiSessions(time);
     const member = service.status().self.name;
     this.#bearers = new Bearers({ member, access, ownerHash, metrics, logger, ports: time });
   }
 
-  /** `proven`: by a certificate. `shown`: his token, as a header has it. UNAUTHENTICATED: that is worth nothing. */
-  async identify(
+  /** Authenticates by the Authorization header, or else by a session of the web UI. */
+  async identify(request: Asked, proven: readonly string[]): Promise<Visitor | RollcallError> {
+    const { authorization } = request.headers;
+    const session = authorization === undefined ? this.findSession(request) : undefined;
+    if (session === undefined) return this.authenticate(request, proven, authorization);
+    const found = await this.authenticate(request, proven, session.authorization);
+    if (!(found instanceof RollcallError)) return { ...found, session };
+    if (found.code === 'UNAUTHENTICATED') session.close();
+    return found;
+  }
+
+  /** The session that the cookie and the key of a request name, if the UI itself sent it. */
+  findSession(request: Asked): UiSession | undefined {
+    const { cookie: cookies = '', [UI_SESSION_HEADER]: key } = request.headers;
+    if (typeof key !== 'string' || !isOfPage(request)) return undefined;
+    const prefix = `${this.cookieName(request)}=`;
+    // A browser sends one cookie of this name for each path that matches.
+    return cookies
+      .split('; ')
+      .filter((pair) => pair.startsWith(prefix))
+      .map((pair) => this.sessions.find({ cookie: pair.slice(prefix.length), key }))
+      .find((session) => session !== undefined);
+  }
+
+  /** Cookies are not scoped by port, so the name differs for each member and each HOST:PORT. */
+  cookieName({ headers }: Asked): string {
+    const { history, self } = this.#service.status();
+    const scope = JSON.stringify([history.lineage, self.name, headers.host]);
+    return `rollcall_${createHash('sha256').update(scope).digest('hex').slice(0, 16)}`;
+  }
+
+  /** `proven` are the identities of a certificate, and `shown` is an Authorization header. */
+  async authenticate(
     request: Asked,
     proven: readonly string[],
-    shown = shownBy(request, this.#service),
+    shown: string | undefined,
   ): Promise<Visitor | RollcallError> {
     const { socket } = request;
     const address = plainAddress(socket.remoteAddress ?? '');
@@ -70,11 +109,6 @@ export class Visitors {
     const { identity, endsAt } = found;
     return { identities: [...known, identity], address, isHere, hasProof: true, endsAt };
   }
-}
-
-/** A program sends its token in a header, the page in a cookie. */
-function shownBy(request: Asked, service: Service): string | undefined {
-  return request.headers.authorization ?? cookieOf(request, service);
 }
 
 /** `what` this port does there only, until access rules are enforced. */
@@ -100,23 +134,6 @@ function isOfStranger({ headers, socket }: Asked): boolean {
   );
 }
 
-/** Cookies know no ports: members of one cluster on one host share it, and another cluster has its own. */
-export function cookieName(service: Pick<Service, 'status'>): string {
-  return `rollcall_${service.status().history.lineage.slice(0, 16)}`;
-}
-
-/**
- * The token of somebody who has signed in on the page, as an authorization header has it; undefined: there is none that counts. It
- * counts only for what the page itself asks: another page that his browser shows must not speak for him.
- */
-export function cookieOf(request: Asked, service: Pick<Service, 'status'>): string | undefined {
-  const { cookie = '' } = request.headers;
-  if (!cookie.includes('rollcall_') || !isOfPage(request)) return undefined;
-  const begin = `${cookieName(service)}=`;
-  const found = cookie.split('; ').find((pair) => pair.startsWith(begin));
-  return found === undefined || found === begin ? undefined : `Bearer ${found.slice(begin.length)}`;
-}
-
 /** Browsers say with each change where it comes from. What is only read, no other page gets to see. */
 export function isOfPage({ headers, method }: Asked): boolean {
   const { origin, host } = headers;
@@ -132,28 +149,14 @@ function isHereByName(
   host: string,
   { localAddress = '', localPort = 0 }: Pick<Socket, 'localAddress' | 'localPort'>,
 ): boolean {
-  return isLoopback(nameIn(host)) || host === formatHostPort(plainAddress(localAddress), localPort);
+  return (
+    isLoopback(parseHostName(host)) ||
+    host === formatHostPort(plainAddress(localAddress), localPort)
+  );
 }
 
 /** For requests that people are to type: as somebody has reached this member. */
 export function addressIn(url: string): string {
   const { protocol, host } = new URL(url);
   return `${protocol === 'https:' ? 'https://' : ''}${host}`;
-}
-
-/**
- * A web site can let its own name lead to any address, and then its pages ask there as if they had come from there. An address
- * is no web site's name; or the operator has called a member so.
- */
-export function isKnownHost(service: Pick<Service, 'members'>, host: string): boolean {
-  if (isLoopback(nameIn(host)) || isIP(nameIn(host)) !== 0) return true;
-  const known = service.members().flatMap(({ status, configuredAddress }) => {
-    return [status.clientAddress, status.httpAddress, status.peerAddress, configuredAddress];
-  });
-  return known.some((address) => hostOf(address).toLowerCase() === nameIn(host));
-}
-
-/** Without a port where it is the usual one. */
-function nameIn(host: string): string {
-  return hostOf(/:\d+$/.test(host) ? host : `${host}:80`).toLowerCase();
 }

@@ -56,6 +56,7 @@ const DOOR = {
     'doors/web',
     'trust/bearers.ts',
     'trust/patience.ts',
+    'trust/refusal-log.ts',
   ],
   types: SERVICE,
 };

@@ -53,6 +53,8 @@ export interface MemberOptions {
   readonly exposed: readonly string[];
   /** Everybody may read the metrics, whatever the rules of access say. */
   readonly isMetricsOpen: boolean;
+  /** Host names that HTTP clients may use without a token, besides those of the members. */
+  readonly allowedHosts: readonly string[] | undefined;
   /** Connections of clients at once. */
   readonly maxConnections: number;
   /** Undefined: it takes none by itself. */
@@ -132,6 +134,13 @@ const SETTINGS: Readonly<Record<string, v.GenericSchema>> = {
   ),
   insecure: SWITCH,
   'open-metrics': SWITCH,
+  'allowed-hosts': v.pipe(
+    text(
+      (list) => addressesIn(list).every(isHost),
+      'must be host names without ports, as in rollcall,rollcall.example.com',
+    ),
+    v.transform(addressesIn),
+  ),
   'max-connections': wholeUpTo(1_000_000),
   'backup-dir': FOLDER,
   'backup-every': text(
@@ -152,6 +161,7 @@ interface Settings extends TrustSettings {
   readonly advertise: string | undefined;
   readonly insecure: boolean;
   readonly 'open-metrics': boolean;
+  readonly 'allowed-hosts': readonly string[] | undefined;
   readonly 'tls-dir': string | undefined;
   readonly 'max-connections': number;
   /** Undefined: none are taken. */
@@ -353,6 +363,7 @@ function placeMember(
     trust: trustOf(settings),
     exposed: unprotected(settings, doors).map(({ name }) => name),
     isMetricsOpen: settings['open-metrics'],
+    allowedHosts: settings['allowed-hosts'],
     maxConnections: settings['max-connections'],
     backups: backupsOf(settings),
     logLevel: settings['log-level'],

@@ -1,4 +1,4 @@
-/** What the page asks a member for: views, each as JSON or as a stream, and a cookie for whoever has a token. */
+/** What the page asks a member for: views, each as JSON or as a stream. */
 
 import type { Context, Hono } from 'hono';
 import { isRollcallError, RollcallError } from '../../../types/errors.js';
@@ -9,7 +9,7 @@ import { EventStream, type StreamParts } from '../event-stream.js';
 import { partyOf } from '../routes/asked.js';
 import type { Parts } from '../routes/route.js';
 import { pathOf } from '../routes/values.js';
-import { addressIn, type Exchange, isKnownHost, type Visitor } from '../visitors.js';
+import { addressIn, type Exchange, type Visitor } from '../visitors.js';
 import { isViewName, type Made, Makings, type ViewName, type Wanted } from './makings.js';
 import type { Query } from './query.js';
 import type { PageParts } from './sight.js';
@@ -71,13 +71,7 @@ function wantedBy(
   parts: PageParts,
   view: Pick<Wanted, 'name' | 'query'>,
 ): Wanted {
-  const { service } = parts.context;
   const visitor = c.get('visitor');
-  const host = c.req.header('host') ?? '';
-  if (!visitor.hasProof && !isKnownHost(service, host)) {
-    const text = `this member knows no name "${host}" of its own: open the page under an IP address, or sign in`;
-    throw new RollcallError('DENIED', text);
-  }
   const party = { ...partyOf(c), identities: identitiesOf(visitor, parts) };
   const looker = { party, isHere: visitor.isHere };
   return { ...view, looker, holder: holderOf(visitor.identities) };

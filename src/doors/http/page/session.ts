@@ -1,36 +1,43 @@
-/** Signing in: whoever shows a good token gets it back as a cookie, which no script of the page can read. */
+/** Sign-in and sign-out of the web UI: a token is exchanged for a session at this member. */
 import type { Hono } from 'hono';
-import type { Service } from '../../../server/service.js';
 import { invalid, RollcallError } from '../../../types/errors.js';
+import { UI_SESSION_MS_MAX } from '../../../types/limits.js';
+import { holderOf } from '../../../types/shares.js';
 import { problem } from '../problem.js';
 import { jsonOf, type Request } from '../routes/asked.js';
-import { cookieName, type Exchange, isOfPage, type Visitors } from '../visitors.js';
+import { type Exchange, isOfPage, type Visitors } from '../visitors.js';
 
-interface Terms {
-  readonly service: Service;
-  readonly visitors: Visitors;
-}
-
-/** Whoever has shown nothing yet, or a token that has ended, must get here. */
-export function serveSession(app: Hono<Exchange>, { service, visitors }: Terms): void {
+/** These routes come before authentication: their clients have no valid credential yet. */
+export function serveSession(app: Hono<Exchange>, visitors: Visitors): void {
   app.post('/ui/session', async (c) => {
+    const request = c.env.incoming!;
     const why = placeProblem(c);
     if (why !== undefined) return problem(c, why);
     const { token } = await jsonOf(c);
     if (typeof token !== 'string' || !TOKEN.test(token))
       return problem(c, invalid('the body must be {"token": "rct_…"}'));
-    const found = await visitors.identify(c.env.incoming!, [], `Bearer ${token}`);
+    const authorization = `Bearer ${token}`;
+    const found = await visitors.authenticate(request, [], authorization);
     if (found instanceof RollcallError) return problem(c, found);
-    return c.body(null, 204, { 'set-cookie': `${cookieName(service)}=${token}${termsOf(c)}` });
+    visitors.findSession(request)?.close();
+    const { cookie, key } = visitors.sessions.open(authorization, holderOf(found.identities));
+    const attributes = `${termsOf(c)}; Max-Age=${UI_SESSION_MS_MAX / 1_000}`;
+    return c.json({ key }, 200, {
+      'set-cookie': `${visitors.cookieName(request)}=${cookie}${attributes}`,
+      'cache-control': 'no-store',
+    });
   });
   app.delete('/ui/session', (c) => {
+    const request = c.env.incoming!;
     const why = placeProblem(c);
     if (why !== undefined) return problem(c, why);
-    return c.body(null, 204, { 'set-cookie': `${cookieName(service)}=${termsOf(c)}; Max-Age=0` });
+    visitors.findSession(request)?.close();
+    const cookie = `${visitors.cookieName(request)}=${termsOf(c)}; Max-Age=0`;
+    return c.body(null, 204, { 'set-cookie': cookie });
   });
 }
 
-/** As members and issuers make them; nothing in it ends a cookie. */
+/** The characters of tokens and JWTs. The length bounds the size of a session. */
 const TOKEN = /^[\w.~+/=-]{1,4000}$/;
 
 function placeProblem(c: Request): RollcallError | undefined {

@@ -62,6 +62,11 @@ test('a member listens on loopback, on its own peer port, and on the documented 
   ]);
 });
 
+test('--allowed-hosts is a list of host names', () => {
+  const { allowedHosts } = optionsOf({ 'allowed-hosts': 'members, rollcall.example.com' });
+  expect(allowedHosts).toEqual(['members', 'rollcall.example.com']);
+});
+
 test('ZooKeeper’s clients are let in when somebody says so, and only then', () => {
   const listenOf = (values: Values) => optionsOf(values).doors.zookeeper?.listen;
   expect(listenOf({})).toBeUndefined();

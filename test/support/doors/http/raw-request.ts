@@ -1,0 +1,24 @@
+/** An HTTP request with full control of its target and headers, which `fetch` does not give. */
+import { request } from 'node:http';
+import { text } from 'node:stream/consumers';
+
+export interface RawRequest {
+  readonly method?: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: string;
+}
+
+/** `address` is HOST:PORT. */
+export function sendRaw(
+  address: string,
+  path: string,
+  { method = 'GET', headers = {}, body = '' }: RawRequest = {},
+): Promise<{ readonly status: number; readonly body: string }> {
+  const [host, port] = address.split(':');
+  return new Promise((resolve, reject) => {
+    const call = request({ host, port, method, path, headers }, (response) => {
+      text(response).then((all) => resolve({ status: response.statusCode!, body: all }), reject);
+    });
+    call.once('error', reject).end(body);
+  });
+}
