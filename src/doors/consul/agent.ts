@@ -7,7 +7,7 @@ import { CATALOG } from '../../api/catalog.js';
 import { isSaidBy, type KeptCaller } from '../../api/kept.js';
 import { instanceSpec, placeOf } from '../../api/registration.js';
 import { TREE } from '../../api/tree.js';
-import { decodeSpec, instancePath } from '../../codec/instance.js';
+import { decodeSpec, instancePath, servicePath } from '../../codec/instance.js';
 import type { Messages } from '../../gen/index.js';
 import type { RollWhole } from '../../roll/port.js';
 import { stateNumber } from '../../rpc/convert.js';
@@ -17,7 +17,7 @@ import { invalid, isRollcallError, RollcallError } from '../../types/errors.js';
 import { groupBy, madeOnce } from '../../types/groups.js';
 import { type Instance, statedOf } from '../../types/instance.js';
 import { CONSUL_REGISTERED_MAX } from '../../types/limits.js';
-import { rootFor } from '../../types/namespace.js';
+import { fullPath, namespaceOf, rootFor } from '../../types/namespace.js';
 import { ROOT } from '../../types/path.js';
 import { shownBy } from '../../types/shares.js';
 import type { Answer, Asked, Backing, GuestRoute } from '../web/guest-api.js';
@@ -124,10 +124,33 @@ const byMachine = madeOnce((services: RollWhole['services']) =>
   groupBy([...services.values()].flat(), (instance) => ownOf(instance)?.from),
 );
 
-/** Those that registered from where this question comes from. The door looks by its own right: what it finds is the caller's own. */
-async function ownInstances(asked: Asked, { rolls }: Backing): Promise<readonly Instance[]> {
-  const { services } = await rolls.readAll({ ...partyOf(asked), identities: [MEMBER_ITSELF] });
-  return byMachine(services).get(asked.address) ?? [];
+/** Any of these on its service lets a client find an instance that registered from its address. */
+const AGENT_VERBS = ['register', 'read', 'operate'] as const;
+
+/**
+ * The instances that registered from the client's address. The member reads them itself, because
+ * the client may have only `register`. Services on which it has no permission appear to be absent.
+ */
+async function ownInstances(asked: Asked, backing: Backing): Promise<readonly Instance[]> {
+  const party = partyOf(asked);
+  const root = rootFor(party);
+  const { services } = await backing.rolls.readAll({
+    identities: [MEMBER_ITSELF],
+    // A token can belong to a namespace that the request does not name.
+    namespace: namespaceOf(root),
+  });
+  return (byMachine(services).get(asked.address) ?? []).filter(({ service }) => {
+    const path = fullPath(root, servicePath(service));
+    return AGENT_VERBS.some((verb) => backing.service.access.allows(party.identities, verb, path));
+  });
+}
+
+/** Like `ownInstances`, without those that the access list of a node hides from the client. */
+async function listedInstances(asked: Asked, backing: Backing): Promise<readonly Instance[]> {
+  const root = rootFor(partyOf(asked));
+  return (await ownInstances(asked, backing)).filter(({ service, id }) =>
+    backing.service.access.isShown(asked.identities, fullPath(root, instancePath(service, id))),
+  );
 }
 
 /** `id`: that of the roll. */
@@ -250,13 +273,13 @@ async function maintainAll(asked: Asked, backing: Backing): Promise<Answer> {
 }
 
 async function services(asked: Asked, backing: Backing): Promise<Answer> {
-  const instances = await ownInstances(asked, backing);
+  const instances = await listedInstances(asked, backing);
   const own = instances.map((instance) => serviceOf(instance, registeredWeight(instance)));
   return json(Object.fromEntries(own.map((service) => [service.ID, service])));
 }
 
 async function checks(asked: Asked, backing: Backing): Promise<Answer> {
-  const own = (await ownInstances(asked, backing)).map(ownCheckOf);
+  const own = (await listedInstances(asked, backing)).map(ownCheckOf);
   return json(Object.fromEntries(own.map((check) => [check.CheckID, check])));
 }
 

@@ -83,11 +83,17 @@ function self(_: Asked, { service }: Backing): Answer {
 
 export const CATALOG_ROUTES: readonly GuestRoute[] = [
   { verb: 'GET', path: '/v1/agent/self', answer: self },
-  { verb: 'GET', path: '/v1/catalog/datacenters', answer: () => json([DATACENTER]) },
   { verb: 'GET', path: '/v1/catalog/nodes', answer: nodes },
   { verb: 'GET', path: '/v1/catalog/service/:name', answer: instancesOf('catalog') },
   { verb: 'GET', path: '/v1/catalog/services', answer: services },
   { verb: 'GET', path: '/v1/health/service/:name', answer: instancesOf('health') },
   { verb: 'GET', path: '/v1/health/state/:state', answer: checks },
-  { verb: 'GET', path: '/v1/status/leader', answer: leader },
+  // Consul requires no token for these two, so health checks and client libraries send none.
+  {
+    verb: 'GET',
+    path: '/v1/catalog/datacenters',
+    isPublic: true,
+    answer: () => json([DATACENTER]),
+  },
+  { verb: 'GET', path: '/v1/status/leader', isPublic: true, answer: leader },
 ];

@@ -6,6 +6,7 @@ import { openGuestDoor } from '../web/guests.js';
 import { agentRoutes } from './agent.js';
 import { CATALOG_ROUTES } from './catalog.js';
 import { Examiner } from './examiner.js';
+import { partyOf } from './question.js';
 import { Reach } from './reach.js';
 
 /** Whoever gets any of these goes on with the list that he has. All others are 500. */
@@ -36,6 +37,7 @@ const consulApi = (reach: Reach): GuestApi => ({
     const token = String(headers['x-consul-token'] ?? '') || query.get('token') || '';
     return token === '' ? headers.authorization : `Bearer ${token}`;
   },
+  partyOf,
   refuse: refusing(STATUS),
   ...(!reach.isNowhere && { begin: (backing) => new Examiner(backing, reach).start() }),
 });

@@ -76,7 +76,7 @@ const STATUS: Partial<Record<ErrorCode, number>> = {
   ...{ ID_IN_USE: 409, UNIMPLEMENTED: 404 },
 };
 
-const EUREKA: GuestApi = {
+export const EUREKA: GuestApi = {
   name: 'eureka',
   routes: ROOTS.flatMap((root) =>
     BELOW_APPS.map((route) => ({ ...route, path: `${root}${route.path}` })),

@@ -52,6 +52,8 @@ export interface GuestRoute {
   readonly verb: 'GET' | 'PUT' | 'POST' | 'DELETE';
   /** As in "/v1/health/service/:name". A slash at the end of a request makes no difference. */
   readonly path: string;
+  /** The route needs no role. All others are refused to a client without one. */
+  readonly isPublic?: true;
   readonly answer: (asked: Asked, backing: Backing) => Answer | Promise<Answer>;
 }
 
@@ -72,6 +74,8 @@ export interface GuestApi {
   readonly routes: readonly GuestRoute[];
   /** What he has shown, as "Bearer TOKEN". Undefined: nothing. */
   readonly tokenOf: (asked: Pick<Asked, 'headers' | 'query'>) => string | undefined;
+  /** The principal of a request, for a protocol in which requests name a namespace. */
+  readonly partyOf?: (asked: Asked) => Party;
   /** What it does by itself while the door is open. Returns what ends that. */
   readonly begin?: (backing: Backing) => () => void;
   /** In the words of its protocol. */

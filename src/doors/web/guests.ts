@@ -13,6 +13,7 @@ import { type Context, type Handler, Hono } from 'hono';
 import { faultsTo } from '../../api/attach.js';
 import { converse } from '../../api/conversation.js';
 import { KeptRegistrations } from '../../api/kept.js';
+import { whenJudged } from '../../api/member.js';
 import { Pulse } from '../../api/pulse.js';
 import { Rolls } from '../../api/rolls.js';
 import type { DoorContext, OpenDoor } from '../../server/door.js';
@@ -35,6 +36,7 @@ import { portsOf } from '../ports.js';
 import { Unread } from '../unread.js';
 import { oneByOne, readBody, Turns, Waiters } from './bounds.js';
 import type { Answer, Asked, Backing, GuestApi, GuestRoute } from './guest-api.js';
+import { HostCheck } from './host-check.js';
 
 interface Exchange {
   Bindings: { readonly incoming: IncomingMessage; readonly outgoing: ServerResponse };
@@ -106,6 +108,7 @@ class Desk {
   readonly #context: DoorContext;
   readonly #api: GuestApi;
   readonly #bearers: Bearers;
+  readonly #hosts: HostCheck;
   readonly backing: Backing;
   readonly #waiters = new Waiters();
   readonly #turns: Turns;
@@ -119,6 +122,7 @@ class Desk {
     const given = { service, fault, ports, pulse: new Pulse(ports) };
     this.#context = context;
     this.#api = api;
+    this.#hosts = new HostCheck(context);
     this.#bearers = new Bearers({
       ...{ member, access: service.access, ownerHash, metrics, logger, ports },
     });
@@ -157,6 +161,7 @@ class Desk {
         const asked = await this.#askedIn(c, () => {
           hasWaited = true;
         });
+        if (route.isPublic !== true) await this.#requireRole(asked);
         const answer = await route.answer(asked, this.backing);
         if (!hasWaited) count('OK');
         return await this.#send(c, answer, hasWaited);
@@ -167,12 +172,24 @@ class Desk {
     };
   }
 
+  /** Rejects with DENIED unless the client has a role in the namespace of the request. */
+  #requireRole(asked: Asked): Promise<void> {
+    const party = this.#api.partyOf?.(asked) ?? { identities: asked.identities };
+    return new Promise((resolve, reject) =>
+      whenJudged('anyRole', party, this.#context.service, (denial) =>
+        denial === undefined ? resolve() : reject(denial),
+      ),
+    );
+  }
+
   async #askedIn(c: Context<Exchange>, waits: () => void): Promise<Asked> {
     const { incoming } = c.env;
     const { headers } = incoming;
     const query = new URL(c.req.url).searchParams;
     refusePages(incoming);
     const { identities, address } = await this.#identify(incoming, query);
+    const misdirected = this.#hosts.validate(incoming, identities);
+    if (misdirected !== undefined) throw misdirected;
     return {
       ...{ names: c.req.param(), query, headers, identities, address },
       text: async () =>

@@ -1,0 +1,134 @@
+/** Under `enforce`, the Consul and Eureka APIs reveal and change nothing without a permission. */
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { agentRoutes } from '../../../src/doors/consul/agent.js';
+import { CATALOG_ROUTES } from '../../../src/doors/consul/catalog.js';
+import { Reach } from '../../../src/doors/consul/reach.js';
+import { openConsulDoor } from '../../../src/doors/consul/server.js';
+import { EUREKA, openEurekaDoor } from '../../../src/doors/eureka/server.js';
+import { connect } from '../../support/client.js';
+import { Harness } from '../../support/doors/grpc/harness.js';
+import { sendRaw } from '../../support/doors/http/raw-request.js';
+
+const ROUTES = [...agentRoutes(new Reach(undefined)), ...CATALOG_ROUTES, ...EUREKA.routes];
+const PUBLIC = ['/v1/catalog/datacenters', '/v1/status/leader'];
+const GRANTS = {
+  web: ['register web'],
+  reader: ['read web', 'read Shop', 'read gone'],
+  upper: ['read DB', 'read NONE'],
+};
+
+let harness: Harness;
+let admin: ReturnType<typeof connect>;
+const tokens: Record<string, string> = {};
+
+/** Sends a request such as "GET /v1/agent/self", with the token of that name. */
+function send(request: string, token?: string, body?: object) {
+  const [method = '', path = ''] = request.split(' ');
+  const { address } = harness.member.doors[path.startsWith('/eureka') ? 2 : 1]!;
+  const headers = token === undefined ? {} : { authorization: `Bearer ${tokens[token]}` };
+  return sendRaw(address, path, { method, headers, body: body ? JSON.stringify(body) : '' });
+}
+
+const statusOf = async (request: string, token?: string) => (await send(request, token)).status;
+const keysOf = async (request: string, token: string) =>
+  Object.keys(JSON.parse((await send(request, token)).body));
+const registration = (Name: string) => ({ Name, Port: 80, Check: { TTL: '5m' } });
+
+beforeAll(async () => {
+  harness = await Harness.start({ further: [openConsulDoor, openEurekaDoor] });
+  const founder = connect(harness.address);
+  tokens.admin = await founder.admin.access.createToken('admin', { roles: ['admin'] });
+  await founder.close();
+  admin = connect(harness.address, { token: tokens.admin });
+  const { access } = admin.admin;
+  for (const [name, grants] of Object.entries(GRANTS)) {
+    await access.setRole(name, grants);
+    tokens[name] = await access.createToken(name, { roles: [name] });
+  }
+  await admin.admin.createNamespace('staging');
+  await access.setMode('enforce', { acceptStrangersAsMembers: true, acceptLosses: true });
+  for (const [name, token, query] of [
+    ['web', 'web', ''],
+    ['db', 'admin', ''],
+    ['Shop', 'admin', ''],
+    ['web', 'admin', '?ns=staging'],
+  ] as const) {
+    const request = `PUT /v1/agent/service/register${query}`;
+    expect(await send(request, token, registration(name))).toMatchObject({ status: 200 });
+  }
+});
+afterAll(async () => {
+  await admin.close();
+  await harness.stop();
+});
+
+test.each(ROUTES.map(({ verb, path }) => [verb, path]))(
+  '%s %s without a token is refused unless it is public, whether the service exists or not',
+  async (verb, path) => {
+    for (const query of ['', '?ns=staging']) {
+      const [present, absent] = await Promise.all(
+        ['db', 'none'].map((name) => send(`${verb} ${path.replace(/:\w+/g, name)}${query}`)),
+      );
+      expect(present!.status).toBe(PUBLIC.includes(path) ? 200 : 403);
+      expect(present).toEqual(absent);
+    }
+  },
+);
+
+test('the agent lists only the services on which the token has a permission', async () => {
+  expect(await keysOf('GET /v1/agent/services', 'admin')).toEqual(['Shop', 'db', 'web']);
+  expect(await keysOf('GET /v1/agent/services', 'reader')).toEqual(['Shop', 'web']);
+  expect(await keysOf('GET /v1/agent/services', 'web')).toEqual(['web']);
+  expect(await keysOf('GET /v1/agent/checks', 'web')).toEqual(['service:web']);
+});
+
+test.each(['services', 'checks'])(
+  '/v1/agent/%s is refused in a namespace where the token has no role',
+  async (list) => {
+    expect(await statusOf(`GET /v1/agent/${list}?ns=staging`, 'web')).toBe(403);
+    expect(await keysOf(`GET /v1/agent/${list}?ns=staging`, 'admin')).toHaveLength(1);
+  },
+);
+
+test.each([
+  'PUT /v1/agent/service/deregister/NAME',
+  'PUT /v1/agent/service/maintenance/NAME?enable=true',
+  'PUT /v1/agent/check/fail/service:NAME',
+  'GET /v1/health/service/NAME',
+  'GET /eureka/apps/NAME',
+])('%s does not reveal a service on which the token has no permission', async (request) => {
+  const respond = async (name: string) => {
+    const { status, body } = await send(request.replace('NAME', name), 'web');
+    return { status, body: body.replaceAll(name, 'NAME') };
+  };
+  expect(await respond('db')).toEqual(await respond('none'));
+  expect((await admin.instances('db')).instances).toHaveLength(1);
+});
+
+test.each(['/eureka/apps', '/v1/health/service', '/v1/catalog/service'])(
+  '%s/NAME authorizes the registered spelling of a name',
+  async (path) => {
+    for (const name of ['WEB', 'SHOP', 'shop'])
+      expect([name, await statusOf(`GET ${path}/${name}`, 'reader')]).toEqual([name, 200]);
+    const empty = path.startsWith('/eureka') ? 404 : 200;
+    expect(await statusOf(`GET ${path}/GONE`, 'reader')).toBe(empty);
+    expect(await send(`GET ${path}/DB`, 'reader')).toEqual({
+      status: 403,
+      body: expect.not.stringContaining('db'),
+    });
+    expect(await send(`GET ${path}/DB`, 'upper')).toEqual(await send(`GET ${path}/NONE`, 'upper'));
+  },
+);
+
+test('a token with only `register` manages its own registration beside those of others', async () => {
+  const states = async () => (await admin.instances('web')).instances.map(({ state }) => state);
+  for (const [request, expected] of [
+    ['check/pass/service:web', ['UP']],
+    ['maintenance?enable=true', ['DOWN']],
+    ['service/maintenance/web?enable=false', ['UP']],
+    ['service/deregister/web', []],
+  ] as const) {
+    const status = await statusOf(`PUT /v1/agent/${request}`, 'web');
+    expect([request, status, await states()]).toEqual([request, 200, expected]);
+  }
+});

@@ -1,0 +1,71 @@
+/** The HTTP, Consul and Eureka listeners refuse a foreign Host where the address is the only credential. */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { openConsulDoor } from '../../../src/doors/consul/server.js';
+import { openEurekaDoor } from '../../../src/doors/eureka/server.js';
+import { openHttpDoor } from '../../../src/doors/http/server.js';
+import type { DoorOpener } from '../../../src/server/door.js';
+import { connect } from '../../support/client.js';
+import { Harness, SILENT } from '../../support/doors/grpc/harness.js';
+import { sendRaw } from '../../support/doors/http/raw-request.js';
+
+const [HTTP, CONSUL, EUREKA] = [1, 2, 3];
+const FOREIGN = 'other.example:8657';
+
+const warnings: string[] = [];
+let harness: Harness;
+let admin: ReturnType<typeof connect>;
+let token: string;
+beforeAll(async () => {
+  const logger = { ...SILENT, warn: (_: object, message: string) => void warnings.push(message) };
+  const further = [openHttpDoor, openConsulDoor, openEurekaDoor].map(
+    (open): DoorOpener =>
+      (context) =>
+        open({ ...context, logger, allowedHosts: ['Members'] }),
+  );
+  harness = await Harness.start({ further, clientAddress: 'r1.example:2' });
+  const founder = connect(harness.address);
+  token = await founder.admin.access.createToken('ann', { roles: ['admin'] });
+  await founder.close();
+  admin = connect(harness.address, { token });
+  await admin.admin.access.setRoles('ip:127.0.0.1', ['caller']);
+});
+afterAll(async () => {
+  await admin.close();
+  await harness.stop();
+});
+
+const get = (listener: number, path: string, headers: Record<string, string>) =>
+  sendRaw(harness.member.doors[listener]!.address, path, { headers });
+
+describe.each(['open', 'enforce'] as const)('in mode %s', (mode) => {
+  beforeAll(async () => {
+    await admin.admin.access.setMode(mode, { acceptStrangersAsMembers: true, acceptLosses: true });
+  });
+
+  test.each([
+    ['/api/v1/services', HTTP],
+    ['/api/v1/prometheus', HTTP],
+    ['/metrics', HTTP],
+    ['/ui/views/now', HTTP],
+    ['/v1/catalog/services', CONSUL],
+    ['/eureka/apps', EUREKA],
+  ])('%s needs a token or a host name of the cluster', async (path, listener) => {
+    expect(await get(listener, path, { host: FOREIGN })).toEqual({
+      status: 403,
+      body: expect.stringMatching(/other\.example.*--allowed-hosts/),
+    });
+    for (const host of ['members:8657', 'R1.example', 'localhost:1', '10.0.0.1', '[fd00::1]:80'])
+      expect([host, (await get(listener, path, { host })).status]).toEqual([host, 200]);
+    const headers = { host: FOREIGN, authorization: `Bearer ${token}` };
+    expect((await get(listener, path, headers)).status).toBe(200);
+  });
+
+  test.each(['/livez', '/readyz'])('the probe %s accepts any host name', async (path) => {
+    expect((await get(HTTP, path, { host: FOREIGN })).status).toBe(200);
+  });
+});
+
+test('a refused host name is logged with the flag that allows it', async () => {
+  await get(EUREKA, '/eureka/apps', { host: FOREIGN });
+  expect(warnings).toContainEqual(expect.stringMatching(/other\.example.*--allowed-hosts/));
+});
