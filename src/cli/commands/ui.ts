@@ -14,6 +14,7 @@ import type { SecureContext } from 'node:tls';
 import { findTls } from '../../client/find-endpoints.js';
 import type { Client } from '../../client/index.js';
 import { NODE_DATA_BYTES_MAX } from '../../types/limits.js';
+import { UI_RELAY_ENTRY, UI_RELAY_HEADER } from '../../types/ui-headers.js';
 import type { Command } from '../context.js';
 import { stopSignal } from '../local-cluster.js';
 import { note, printLine } from '../output.js';
@@ -106,13 +107,18 @@ export interface UiDoor {
 
 /**
  * At a free port of 127.0.0.1, which every user and every web page here can reach. So it admits the one browser that comes with an address
- * which is good once, and no page but its own.
+ * which is good once, and no page but its own. The browser sends its cookie to every other port
+ * of 127.0.0.1 too, so anything but the UI's files also needs a key from origin-scoped storage.
  */
 export async function openUiDoor(relay: Pick<Relay, 'pass'>): Promise<UiDoor> {
-  const [key, secret] = [1, 2].map(() => randomBytes(SECRET_BYTES).toString('base64url'));
+  const [key, secret, relayKey] = [1, 2, 3].map(() =>
+    randomBytes(SECRET_BYTES).toString('base64url'),
+  );
   let isUsed = false;
   let place = '';
   const server = createServer((request, response) => {
+    if (!ORIGIN_FORM.test(request.url!))
+      return refuse(response, 'The request target must be a path that starts with one "/".', 400);
     const why = problemIn(request, place);
     if (why !== undefined) return refuse(response, why);
     const cookie = `rollcall_ui_${place.split(':')[1]}`;
@@ -121,9 +127,11 @@ export async function openUiDoor(relay: Pick<Relay, 'pass'>): Promise<UiDoor> {
       const isGood = !isUsed && isSame(request.url.slice('/open/'.length), key!);
       if (!isKnown && !isGood) return refuse(response, USED);
       isUsed = true;
-      return admit(response, `${cookie}=${secret}`);
+      return admit(response, `${cookie}=${secret}`, isGood ? relayKey : undefined);
     }
-    if (!isKnown) return refuse(response, USED);
+    const isFile = request.method === 'GET' && UI_FILE.test(request.url!);
+    const hasKey = isSame(String(request.headers[UI_RELAY_HEADER]), relayKey!);
+    if (!isKnown || !(isFile || hasKey)) return refuse(response, USED);
     // What goes wrong between here and a browser that has gone is nobody's business.
     relay.pass(request, response).catch(() => response.destroy());
   });
@@ -139,6 +147,11 @@ export async function openUiDoor(relay: Pick<Relay, 'pass'>): Promise<UiDoor> {
     },
   };
 }
+
+/** A URL parser takes "//host" and "/\host" for another authority. */
+const ORIGIN_FORM = /^\/(?![/\\])/;
+/** The files that a browser loads without a script, and that members serve to everybody. */
+const UI_FILE = /^\/(ui(\/(assets\/[\w-]+\.\w+)?)?)?(\?|$)/;
 
 const USED = 'This address works once, in one browser. Run `rollcall ui` again for another one.';
 
@@ -163,7 +176,11 @@ function isSame(shown: string, known: string): boolean {
 }
 
 /** Not a redirect: a browser that was sent here by another program would not show the cookie on its way. */
-function admit(response: ServerResponse, cookie: string): void {
+function admit(response: ServerResponse, cookie: string, relayKey: string | undefined): void {
+  const script =
+    relayKey === undefined
+      ? ''
+      : `<script>localStorage.setItem('${UI_RELAY_ENTRY}', '${relayKey}')</script>`;
   response.writeHead(200, {
     'content-type': 'text/html; charset=utf-8',
     'cache-control': 'no-store',
@@ -171,12 +188,12 @@ function admit(response: ServerResponse, cookie: string): void {
     'set-cookie': `${cookie}; Path=/; HttpOnly; SameSite=Strict`,
   });
   response.end(
-    '<!doctype html><title>Rollcall</title><meta http-equiv="refresh" content="0; url=/ui/">',
+    `<!doctype html><title>Rollcall</title>${script}<meta http-equiv="refresh" content="0; url=/ui/">`,
   );
 }
 
-function refuse(response: ServerResponse, why: string): void {
-  response.writeHead(403, { 'content-type': 'text/plain; charset=utf-8' }).end(`${why}\n`);
+function refuse(response: ServerResponse, why: string, status = 403): void {
+  response.writeHead(status, { 'content-type': 'text/plain; charset=utf-8' }).end(`${why}\n`);
 }
 
 interface RelayTerms {
@@ -198,6 +215,7 @@ const SILENCE_MS_MAX = 8_000;
 const OWN_HEADERS = new Set([
   ...['host', 'connection', 'keep-alive', 'transfer-encoding', 'upgrade', 'content-length'],
   ...['cookie', 'set-cookie', 'authorization', 'origin', 'referer', 'forwarded'],
+  UI_RELAY_HEADER,
 ]);
 
 /**
@@ -241,10 +259,14 @@ export class Relay {
     const { method, url: path = '/' } = request;
     const { headersFor, secureContext } = this.#terms;
     const ask = secureContext === undefined ? requestPlain : requestTls;
-    const url = `${secureContext === undefined ? 'http' : 'https'}://${place}${path}`;
+    const url = `${secureContext === undefined ? 'http' : 'https'}://${place}`;
     return new Promise((resolve, reject) => {
       const call = ask(url, {
-        ...{ agent: false, method, secureContext: secureContext?.() },
+        // The target is never parsed as part of a URL, where it could name another host.
+        path,
+        method,
+        agent: false,
+        ...(secureContext && { secureContext: secureContext() }),
         headers: { ...headersFor(place), ...passedOn(request), 'content-length': `${body.length}` },
       });
       const ms = method === 'GET' ? READ_MS_MAX : CHANGE_MS_MAX;

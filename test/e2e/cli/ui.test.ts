@@ -30,9 +30,13 @@ test(
     const ui = processes.start('ui');
     const address = await ui.until(({ lines }) => lines.find((line) => line.includes('/open/')));
     const { origin } = new URL(address);
-    const cookie = (await fetch(address)).headers.get('set-cookie')!.split(';')[0]!;
+    const opened = await fetch(address);
+    const headers = {
+      cookie: opened.headers.get('set-cookie')!.split(';')[0]!,
+      'rollcall-relay-key': /'([\w-]{43})'/.exec(await opened.text())![1]!,
+    };
     const see = async <View>(name: string): Promise<View> => {
-      const answer = await fetch(`${origin}/ui/views/${name}`, { headers: { cookie } });
+      const answer = await fetch(`${origin}/ui/views/${name}`, { headers });
       return (await answer.json()) as View;
     };
     const troubles = async () => (await see<NowView>('now')).problems;

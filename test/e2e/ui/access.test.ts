@@ -15,6 +15,17 @@ async function close(cluster: TestCluster): Promise<void> {
   expect(await rig().processes.run(...at, ...owner, ...enforced)).toMatchObject({ code: 0 });
 }
 
+test('`rollcall ui` shows the UI in the browser that opens its address, in further tabs too', async () => {
+  const { processes, open } = rig();
+  const ui = processes.start('ui');
+  const address = await ui.until(({ lines }) => lines.find((line) => line.includes('/open/')));
+  const { page } = await open(address);
+  await page.getByText('Nobody has called in yet.').waitFor();
+  const second = await page.context().newPage();
+  await second.goto(page.url());
+  await second.getByText('Nobody has called in yet.').waitFor();
+});
+
 test('whoever signs in sees what he asked for, and only the buttons that are his', async () => {
   const { cluster, processes, open } = rig();
   const tokenOf = async (name: string, role: string) =>
@@ -39,7 +50,11 @@ test('whoever signs in sees what he asked for, and only the buttons that are his
   await page.goBack();
   const refused = await page.evaluate(
     `fetch('../api/v1/services/web/instances/a/override', {
-      method: 'PUT', headers: { 'content-type': 'application/json' },
+      method: 'PUT',
+      headers: {
+        'content-type': 'application/json',
+        'rollcall-session-key': localStorage.getItem('rollcall.session-key:/ui/'),
+      },
       body: '{"action":"drain","reason":"test"}',
     }).then((answer) => answer.status)`,
   );
@@ -50,6 +65,12 @@ test('whoever signs in sees what he asked for, and only the buttons that are his
   await token.fill(admin);
   await page.keyboard.press('Enter');
   await page.getByRole('button', { name: 'Drain a' }).waitFor();
+  const second = await page.context().newPage();
+  await second.goto(page.url());
+  await second.getByRole('button', { name: 'Drain a' }).waitFor();
+  await second.getByLabel('Settings of this page').click();
+  await second.getByRole('button', { name: 'Sign out' }).click();
+  await token.waitFor();
 });
 
 test('two clusters on one host have a sign-in each: leaving one is not leaving the other', async () => {

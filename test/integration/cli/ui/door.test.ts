@@ -4,6 +4,8 @@ import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { openUiDoor, Relay, type UiDoor } from '../../../../src/cli/commands/ui.js';
+import { UI_RELAY_HEADER } from '../../../../src/types/ui-headers.js';
+import { sendRaw } from '../../../support/doors/http/raw-request.js';
 
 interface Heard {
   readonly method: string;
@@ -62,7 +64,10 @@ function ask(
   });
 }
 
-const cookieOf = ({ cookie }: Answer): string => cookie.split(';')[0]!;
+/** The headers that the UI sends once the browser has opened the printed address. */
+function credentialsOf({ cookie, said }: Answer) {
+  return { cookie: cookie.split(';')[0]!, [UI_RELAY_HEADER]: /'([\w-]{43})'/.exec(said)![1]! };
+}
 
 test('the address is good for one browser, once', async () => {
   const { place } = await startMember('r1');
@@ -75,26 +80,29 @@ test('the address is good for one browser, once', async () => {
     cookie: expect.stringMatching(/HttpOnly; SameSite=Strict$/),
   });
   expect((await ask(door.address)).status).toBe(403);
-  const cookie = cookieOf(first);
-  expect((await ask(door.address, { cookie })).status).toBe(200);
-  const seen = JSON.parse((await ask(`${origin}/ui/views/now?x=1`, { cookie })).said);
+  const session = credentialsOf(first);
+  expect((await ask(door.address, session)).status).toBe(200);
+  const seen = JSON.parse((await ask(`${origin}/ui/views/now?x=1`, session)).said);
   expect(seen).toMatchObject({
     ...{ name: 'r1', method: 'GET', url: '/ui/views/now?x=1' },
     headers: { authorization: 'Bearer rct_ann', 'rollcall-namespace': 'staging', host: place },
   });
   expect(seen.headers.cookie).toBeUndefined();
+  expect(seen.headers[UI_RELAY_HEADER]).toBeUndefined();
 });
 
 test('no other page and no other name gets through with that cookie', async () => {
   const { place } = await startMember('r1');
   const door = await open([place]);
   const { origin, port } = new URL(door.address);
-  const cookie = cookieOf(await ask(door.address));
+  const session = credentialsOf(await ask(door.address));
   const write = (headers: Readonly<Record<string, string>>) =>
-    ask(`${origin}/api/v1/values/x`, { cookie, ...headers }, 'PUT', 'new');
+    ask(`${origin}/api/v1/values/x`, { ...session, ...headers }, 'PUT', 'new');
   expect((await write({ origin: 'http://evil.example' })).status).toBe(403);
   expect((await write({ 'sec-fetch-site': 'same-site' })).status).toBe(403);
-  expect((await ask(`${origin}/ui/`, { cookie, host: `evil.example:${port}` })).status).toBe(403);
+  expect((await ask(`${origin}/ui/`, { ...session, host: `evil.example:${port}` })).status).toBe(
+    403,
+  );
   const own = await write({ origin, 'sec-fetch-site': 'same-origin' });
   expect(JSON.parse(own.said)).toMatchObject({ method: 'PUT', body: 'new' });
 });
@@ -112,10 +120,10 @@ test('a member that dies or hangs is left for the next one, and a change is made
   const silent = `127.0.0.1:${(deaf.address() as AddressInfo).port}`;
   const door = await open([dead.place, silent, well.place]);
   const { origin } = new URL(door.address);
-  const cookie = cookieOf(await ask(door.address));
-  const first = JSON.parse((await ask(`${origin}/ui/views/now`, { cookie })).said);
+  const session = credentialsOf(await ask(door.address));
+  const first = JSON.parse((await ask(`${origin}/ui/views/now`, session)).said);
   expect([first.name, heard]).toEqual(['r2', 1]);
-  const write = await ask(`${origin}/api/v1/values/x`, { cookie, origin }, 'PUT', 'new');
+  const write = await ask(`${origin}/api/v1/values/x`, { ...session, origin }, 'PUT', 'new');
   expect([JSON.parse(write.said).name, heard]).toEqual(['r2', 1]);
 });
 
@@ -124,10 +132,36 @@ test('when nobody answers the page hears a reason that it can show', async () =>
   server.close();
   server.closeAllConnections();
   const door = await open([place]);
-  const cookie = cookieOf(await ask(door.address));
-  const { status, said } = await ask(`${new URL(door.address).origin}/ui/views/now`, { cookie });
+  const session = credentialsOf(await ask(door.address));
+  const { status, said } = await ask(`${new URL(door.address).origin}/ui/views/now`, session);
   expect([status, JSON.parse(said)]).toMatchObject([
     503,
     { code: 'UNAVAILABLE', detail: expect.stringContaining(place) },
   ]);
 });
+
+test('the cookie alone, which other ports receive too, gets only the files of the UI', async () => {
+  const door = await open([(await startMember('r1')).place]);
+  const { origin } = new URL(door.address);
+  const { cookie, [UI_RELAY_HEADER]: key } = credentialsOf(await ask(door.address));
+  const statusOf = async (path: string, method = 'GET') =>
+    (await ask(`${origin}${path}`, { cookie }, method)).status;
+  for (const path of ['/ui/', '/ui/assets/page-AB12.js']) expect(await statusOf(path)).toBe(200);
+  for (const path of ['/ui/views/now', '/api/v1/values/x', '/api/v1/values/x/ui/', '/now'])
+    expect([path, await statusOf(path)]).toEqual([path, 403]);
+  expect(await statusOf('/api/v1/values/x', 'PUT')).toBe(403);
+  expect((await ask(door.address, { cookie })).said).not.toContain(key);
+});
+
+test.each(['http://other.example/ui/', '//other.example/ui/', '/\\other.example/ui/', '*'])(
+  'the request target %s is refused and not forwarded',
+  async (target) => {
+    const { place, server } = await startMember('r1');
+    let forwarded = 0;
+    server.on('request', () => forwarded++);
+    const door = await open([place]);
+    const headers = credentialsOf(await ask(door.address));
+    const { status } = await sendRaw(new URL(door.address).host, target, { headers });
+    expect([status, forwarded]).toEqual([400, 0]);
+  },
+);
