@@ -13,7 +13,7 @@ import { chosenIds, idAfter } from '../roll/spec.js';
 import { instanceMessage, stateFrom, stateNumber } from '../rpc/convert.js';
 import type { Outgoing } from '../rpc/shapes.js';
 import type { Attachment, Delivery, Request } from '../server/service.js';
-import { type Backoff, delayMs } from '../types/backoff.js';
+import { delayMs, registrationBackoff } from '../types/backoff.js';
 import type { CommandBody } from '../types/command.js';
 import { invalid, RollcallError } from '../types/errors.js';
 import type { TreeEvent } from '../types/event.js';
@@ -128,9 +128,6 @@ function termsProblem({ said, takeover, ...session }: Terms): RollcallError | un
   return open instanceof RollcallError ? open : undefined;
 }
 
-/** A fleet that lost its leader holds thousands. */
-const BACKOFF: Backoff = { baseMs: 250, maxMs: 5_000 };
-
 export class Hold {
   readonly #context: HoldContext;
   readonly #terms: Terms;
@@ -210,7 +207,8 @@ export class Hold {
   #beginAgain(): void {
     const { ports } = this.#context;
     const below = (bound: number) => Buffer.from(ports.entropy(4)).readUInt32BE() % bound;
-    this.#again ??= ports.after(delayMs(BACKOFF, this.#failures++, { below }), () => {
+    const backoff = registrationBackoff(this.#terms.timeoutMs);
+    this.#again ??= ports.after(delayMs(backoff, this.#failures++, { below }), () => {
       this.#again = undefined;
       this.#attempt.close('local');
       this.#attempt = this.#begin();

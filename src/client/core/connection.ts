@@ -235,7 +235,9 @@ export class Connection {
     const takeId = (): number => outbox.takeId();
     const isHeld = nowMs < this.#heldUntilMs || keeper.isGreeting;
     outbox.giveUpLate(nowMs, this.#tooLate);
-    if (!isHeld && outbox.hasNext(keeper.isAttached)) watches.beforeCalls();
+    // Even a session that is not usable yet can be closed.
+    const canWrite = this.#state === 'closing' ? keeper.isAttached : keeper.canWrite;
+    if (!isHeld && outbox.hasNext(canWrite)) watches.beforeCalls();
     const messages = watches.takeMessages(takeId);
     if (isHeld || watches.hasUnsent) return messages;
     // A session speaks before all that is ordered. A lazy one waits for changes: reads need it not.
@@ -246,7 +248,7 @@ export class Connection {
       messages.push({ id, seq: 0, timeoutMs, ...keeper.greet(id, nowMs) });
       return messages;
     }
-    const frame = outbox.takeFrame({ nowMs, canWrite: keeper.isAttached });
+    const frame = outbox.takeFrame({ nowMs, canWrite });
     const own = watches.followed(frame, takeId);
     return messages.length === 0 ? own : [...messages, ...own];
   }

@@ -25,12 +25,18 @@ const TOUCHES_OPEN_MAX = 16;
  * acknowledged, SUSPENDED past min(timeout, grace)·(1 − ρ) without one, LOST when the cluster says so or
  * past timeout·(1 − ρ): before any leader could have ended it and given its names away (S13).
  * Invariant: every bound counts from when the last acknowledged touch was sent, never from its answer.
+ *
+ * A request to open a session may wait for a leader for longer than the timeout. Such a session is
+ * alive, but the clock would declare it lost at once, along with the first writes sent in it. So it
+ * is not usable, and cannot be lost by the clock, until a touch has been acknowledged in time.
  */
 export class SessionBelief {
   readonly terms: SessionTerms;
   state: Belief = 'SUSPENDED';
   /** When the last acknowledged touch was sent. */
   vouchedAtMs: number;
+  /** Whether writes may be sent in it. Until then it owns nothing. Never becomes false again. */
+  isUsable: boolean;
   #touchedAtMs: number;
   #touches = 0;
   #open: { readonly number: number; readonly sentAtMs: number }[] = [];
@@ -39,6 +45,7 @@ export class SessionBelief {
   constructor(terms: SessionTerms, sentAtMs: number) {
     this.terms = terms;
     this.vouchedAtMs = sentAtMs;
+    this.isUsable = !terms.losesByClock;
     this.#touchedAtMs = sentAtMs;
   }
 
@@ -89,14 +96,13 @@ export class SessionBelief {
   /** To be called at least when `nextDueMs` has come. */
   tick(nowMs: number): Belief {
     if (this.state === 'LOST') return this.state;
-    if (this.terms.losesByClock && nowMs >= this.#lostAtMs) this.state = 'LOST';
+    if (nowMs >= this.#lostAtMs) this.state = 'LOST';
     else if (nowMs >= this.#suspectedAtMs) this.state = 'SUSPENDED';
     return this.state;
   }
 
   nextDueMs(nowMs: number): number {
-    if (nowMs < this.#suspectedAtMs) return this.#suspectedAtMs;
-    return this.terms.losesByClock ? this.#lostAtMs : Number.POSITIVE_INFINITY;
+    return nowMs < this.#suspectedAtMs ? this.#suspectedAtMs : this.#lostAtMs;
   }
 
   get #shortMs(): number {
@@ -111,6 +117,7 @@ export class SessionBelief {
   }
 
   get #lostAtMs(): number {
+    if (!this.terms.losesByClock || !this.isUsable) return Number.POSITIVE_INFINITY;
     return this.vouchedAtMs + this.terms.timeoutMs * (1 - CLOCK_RATE_ERROR);
   }
 
@@ -118,7 +125,9 @@ export class SessionBelief {
   #vouch(sentAtMs: number, nowMs: number): void {
     if (this.state === 'LOST') return;
     this.vouchedAtMs = Math.max(this.vouchedAtMs, sentAtMs);
-    if (nowMs < this.#suspectedAtMs) this.state = 'CONNECTED';
+    // Half of the timeout must be left: the next touch may take as long as this one did.
+    this.isUsable ||= nowMs - this.vouchedAtMs < this.terms.timeoutMs / 2;
+    if (this.isUsable && nowMs < this.#suspectedAtMs) this.state = 'CONNECTED';
   }
 }
 
@@ -193,6 +202,10 @@ export class SessionKeeper {
 
   get isAttached(): boolean {
     return this.#standing === 'attached';
+  }
+
+  get canWrite(): boolean {
+    return this.isAttached && this.#belief?.isUsable === true;
   }
 
   get isGreeting(): boolean {

@@ -83,5 +83,3 @@ export function atTurnEnd(run: () => void): () => void {
 export const RECONNECT_BACKOFF: Backoff = { baseMs: 50, maxMs: 2_000 };
 /** For a request that a member turned away. */
 export const REQUEST_BACKOFF: Backoff = { baseMs: 20, maxMs: 500 };
-/** For a registration that the cluster refuses to take for now. */
-export const REGISTRATION_BACKOFF: Backoff = { baseMs: 200, maxMs: 5_000 };

@@ -5,7 +5,7 @@
  */
 import { instanceUrl } from '../../codec/instance.js';
 import { pause } from '../../time/waiting.js';
-import { delayMs } from '../../types/backoff.js';
+import { delayMs, registrationBackoff } from '../../types/backoff.js';
 import { isRollcallError, RollcallError } from '../../types/errors.js';
 import type { Instance, InstanceSpec, InstanceState } from '../../types/instance.js';
 import { DRAIN_WAIT_MS_MIN } from '../../types/limits.js';
@@ -17,7 +17,6 @@ import { sharedLimit, underLimit } from '../core/limit.js';
 import { LockedOut } from '../core/log.js';
 import { closed, unless, withOutcome } from '../core/operation.js';
 import { StateCell } from '../core/states.js';
-import { REGISTRATION_BACKOFF } from '../core/time.js';
 import type * as api from '../types.js';
 import { planDeregister, planUpdate, type Registered } from './catalog.js';
 import {
@@ -359,7 +358,11 @@ export class ServiceRegistration implements api.Registration {
     else this.#registerAgain();
   }
 
-  #registerAgain(): void {
+  /**
+   * `attemptMs` is how long the failed attempt took, and counts as backoff. So while there is no
+   * leader an attempt is always pending, and takes the instance over as soon as there is one.
+   */
+  #registerAgain(attemptMs = 0): void {
     if (this.#isOver || this.#isClosing) return;
     this.#stopListening();
     if (this.#states.value !== 'REGISTERING') {
@@ -369,12 +372,15 @@ export class ServiceRegistration implements api.Registration {
     this.#states.set('REGISTERING');
     const { time, random } = this.#host;
     const failures = this.#failures++;
-    const waitMs = failures === 0 ? 0 : delayMs(REGISTRATION_BACKOFF, failures, random);
-    time.after(waitMs, () => void this.#tryAgain());
+    const backoff = registrationBackoff(this.#connection.keeper.timeoutMs);
+    const waitMs = failures === 0 ? 0 : delayMs(backoff, failures, random);
+    time.after(Math.max(0, waitMs - attemptMs), () => void this.#tryAgain());
   }
 
   async #tryAgain(): Promise<void> {
     if (this.#isOver || this.#isClosing) return;
+    const { time } = this.#host;
+    const startMs = time.nowMs();
     try {
       if (this.#connection.end !== undefined) await this.#renewSession();
       const address = await this.#chosen?.look();
@@ -389,7 +395,8 @@ export class ServiceRegistration implements api.Registration {
       if (this.#isOver) return;
       const failure = asRollcallError(error);
       if (failure.code === 'ID_IN_USE') await this.#end('REPLACED', failure);
-      else if (this.#lockedOut.heed(failure) || isPassing(failure)) this.#registerAgain();
+      else if (this.#lockedOut.heed(failure) || isPassing(failure))
+        this.#registerAgain(time.nowMs() - startMs);
       else await this.#end('FAILED', failure);
     }
   }

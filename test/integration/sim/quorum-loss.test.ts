@@ -1,0 +1,100 @@
+/**
+ * Goal: a live server stays registered through a loss of the quorum, however long (contract S18).
+ * Method: the shipped SDK and the production gRPC handlers in virtual time. There are fewer servers
+ * than it takes to cancel all graces (contract G3), which would hide a grace that began by mistake.
+ */
+import { expect, test } from 'vitest';
+import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
+import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
+import { MASS_DISCONNECT_SESSIONS_MIN } from '../../../src/types/limits.js';
+import { clientNetOf } from '../../sim/clients/net/client-net.js';
+import { Machine } from '../../sim/clients/sdk/machine.js';
+import { Cluster } from '../../sim/cluster.js';
+import { drawSwarm } from '../../sim/swarm.js';
+import { World } from '../../sim/world.js';
+
+const CALM = {
+  members: 3,
+  tuning: DEFAULT_TUNING,
+  raftLimits: RAFT_LIMITS_DEFAULT,
+  diskDelayMsMax: 1,
+  network: { floorMs: 0.2, meanMs: 0.4, loss: 0, repeat: 0, overtake: 0, silentDeath: 0 },
+  linksDiffer: false,
+};
+const SERVERS = MASS_DISCONNECT_SESSIONS_MIN - 8;
+/** As on a busy machine: what a client does when the quorum returns reaches a confirmed member. */
+const CLIENT_DELAY_MS_MAX = 150;
+
+interface Outage {
+  readonly fault: 'paused' | 'killed';
+  readonly members: 'both followers' | 'the leader and a follower' | 'all members';
+  readonly outageMs: number;
+  readonly sessionTimeoutMs: number;
+}
+
+/** Returns the instances that were missing at some time, and the final state of each registration. */
+async function runOutage({ fault, members, outageMs, sessionTimeoutMs }: Outage) {
+  const world = new World(outageMs);
+  const cluster = new Cluster(world, { ...drawSwarm(world), ...CALM });
+  const net = clientNetOf(cluster);
+  const pass = (ms: number) => world.run(ms, () => undefined);
+  const findLeader = () => cluster.members.find(({ member }) => member?.core.raft.isReady);
+  for (const member of cluster.members) member.start();
+  await pass(1_500);
+  const ids = Array.from({ length: SERVERS }, (_, i) => `s${i}`);
+  const pending = ids.map((id, i) => {
+    const { client } = new Machine({
+      cluster,
+      name: id,
+      random: world.stream(id),
+      timeoutMs: 5_000,
+    });
+    return client.register(
+      'web',
+      { address: '10.0.0.1', port: 8_000 + i },
+      { id, sessionTimeoutMs },
+    );
+  });
+  await pass(2_000);
+  const registrations = await Promise.all(pending);
+
+  const leader = findLeader()!;
+  const followers = cluster.members.filter((member) => member !== leader);
+  const failing = {
+    'both followers': followers,
+    'the leader and a follower': [leader, followers[0]!],
+    'all members': cluster.members,
+  }[members];
+  for (const member of failing) {
+    if (fault === 'paused') member.pause(outageMs);
+    else member.stop('kill');
+  }
+  await pass(outageMs - 1);
+  for (const { out } of net.paths) out.delayMsMax = CLIENT_DELAY_MS_MAX;
+  if (fault === 'killed') for (const member of failing) member.start();
+
+  const missing = new Set<string>();
+  await world.run(sessionTimeoutMs + 3_000, () => {
+    const tree = findLeader()?.member?.core.tree;
+    if (tree === undefined) return;
+    for (const id of ids) if (tree.get(`/services/web/${id}`) === undefined) missing.add(id);
+  });
+  return { missing: [...missing], states: new Set(registrations.map(({ state }) => state)) };
+}
+
+const OUTAGES = (['paused', 'killed'] as const).flatMap((fault) =>
+  (['both followers', 'the leader and a follower', 'all members'] as const).flatMap(
+    (members): Outage[] => [
+      { fault, members, outageMs: 26_000, sessionTimeoutMs: 10_000 },
+      { fault, members, outageMs: 30_000, sessionTimeoutMs: 3_000 },
+    ],
+  ),
+);
+
+test.each(OUTAGES)(
+  'no instance with a timeout of $sessionTimeoutMs ms leaves after $members were $fault for $outageMs ms',
+  async (outage) => {
+    expect(await runOutage(outage)).toEqual({ missing: [], states: new Set(['REGISTERED']) });
+  },
+  60_000,
+);
