@@ -17,7 +17,7 @@ const SPEC = spec({ service: 's', id: 'i', port: 80 });
 const PATH = '/services/s/i';
 const [UP, DRAINING] = [2, 3];
 
-function setUpPool(endpoints = [A], random = firstChoice) {
+function setUpPool(endpoints = [A], random = firstChoice, timeoutMs = 10_000) {
   const parts = setUp({ endpoints, random });
   parts.cluster.history = firstHistory(asClusterId('ours'));
   const { links, time } = parts;
@@ -38,7 +38,7 @@ function setUpPool(endpoints = [A], random = firstChoice) {
   const register = (fields: Partial<InstanceSpec> = {}) => {
     const host = {
       ...{ time, random, log: NO_LOG },
-      take: () => pool.take(10_000, 0),
+      take: () => pool.take(timeoutMs, 0),
       leave: (connection: Connection) => pool.leave(connection),
       ended: () => undefined,
       isCutOff: () => links.state.value !== 'READY',
@@ -239,8 +239,8 @@ describe('a change of a registration', () => {
 
 describe.each(['refuses connections', 'drops packets'])('after a partition that %s', (kind) => {
   /** Returns the time from the end of the partition until the instance is registered again. */
-  async function recoveryMs(partitionMs: number): Promise<number> {
-    const { cluster, time, register } = setUpPool([A, 'b:1', 'c:1'], MOST);
+  async function recoveryMs(partitionMs: number, timeoutMs?: number): Promise<number> {
+    const { cluster, time, register } = setUpPool([A, 'b:1', 'c:1'], MOST, timeoutMs);
     const members = [...cluster.members.values()];
     await Promise.all([register().start({}), time.advance(10)]);
     for (const member of members) {
@@ -265,4 +265,13 @@ describe.each(['refuses connections', 'drops packets'])('after a partition that 
     for (let i = 0; i < 11; i++) found.push(await recoveryMs(120_000 + i * 1_000));
     expect(Math.max(...found)).toBeLessThanOrEqual(7_500);
   });
+
+  test.each([2_000, 3_000, 4_000])(
+    'an instance registers again within a session timeout of %i ms',
+    async (timeoutMs) => {
+      const found: number[] = [];
+      for (let i = 0; i < 16; i++) found.push(await recoveryMs(60_000 + i * 700, timeoutMs));
+      expect(Math.max(...found)).toBeLessThanOrEqual(timeoutMs);
+    },
+  );
 });

@@ -103,7 +103,42 @@ test('an answer that comes later than its sign of life is good for gives no trus
   const greeted = new SessionBelief(TERMS, 0);
   greeted.attached(0, 12_000);
   expect(greeted.state).toBe('SUSPENDED');
-  expect(greeted.tick(12_000)).toBe('LOST');
+  expect(greeted.isUsable).toBe(false);
+});
+
+describe('a session whose opening waited for a leader', () => {
+  function openedAfter(waitMs: number): SessionBelief {
+    const belief = new SessionBelief(TERMS, 0);
+    belief.attached(0, waitMs);
+    return belief;
+  }
+
+  test.each([5_000, 9_000, 60_000])(
+    'for %i ms is neither usable nor lost, and is touched at once',
+    (waitMs) => {
+      const belief = openedAfter(waitMs);
+      expect(belief.isUsable).toBe(false);
+      expect(belief.touchDueMs).toBeLessThan(waitMs);
+      expect(belief.tick(waitMs)).toBe('SUSPENDED');
+      expect(belief.tick(waitMs + 60_000)).toBe('SUSPENDED');
+    },
+  );
+
+  test('is usable after a touch, and from then on is lost by the clock for good', () => {
+    const belief = openedAfter(12_000);
+    belief.touched(belief.sendTouch(12_000), 12_100);
+    expect(belief).toMatchObject({ isUsable: true, state: 'CONNECTED' });
+    expect(belief.tick(21_499)).toBe('CONNECTED');
+    expect(belief.tick(21_500)).toBe('LOST');
+    belief.attached(21_600, 21_600);
+    expect(belief.state).toBe('LOST');
+  });
+
+  test('is not saved by a late response to an attach once it is usable', () => {
+    const belief = openedAfter(0);
+    belief.attached(1_000, 12_000);
+    expect(belief.tick(12_000)).toBe('LOST');
+  });
 });
 
 test('a session that owns nothing waits for the word of the cluster', () => {
