@@ -1,9 +1,7 @@
 /** Programs that use clients of Eureka as their makers publish them, each a server and a caller of `web`. */
-import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
-import { install } from './install.js';
+import { install, installPython } from './install.js';
 import { has, must } from './languages.js';
 import { QUICK_START } from './zookeeper/java.js';
 import { fetchJars, missingForMaven } from './zookeeper/maven.js';
@@ -37,14 +35,7 @@ async function javascript(folder: string): Promise<EurekaClient> {
 
 async function python(folder: string): Promise<EurekaClient> {
   const packages = join(folder, 'python');
-  const options = ['--quiet', '--no-deps', '--no-compile', '--target', packages];
-  const missing = await promisify(execFile)('python3', [
-    ...['-m', 'pip', 'install', ...options, ...PYTHON_PACKAGES],
-  ]).then(
-    () => undefined,
-    (error: Error) => `pip could not fetch py-eureka-client: ${error.message.slice(0, 200)}`,
-  );
-  const env = { ...process.env, PYTHONPATH: packages, PYTHONDONTWRITEBYTECODE: '1' };
+  const { env, missing } = await installPython(packages, PYTHON_PACKAGES);
   return { name: 'python', command: ['python3', join(PROGRAMS, 'caller.py')], env, missing };
 }
 

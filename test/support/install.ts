@@ -26,6 +26,25 @@ export async function install(
   }
 }
 
+/**
+ * Installs exactly these Python packages into `target`. Returns the environment in which `python3`
+ * finds them, and in `missing` why they could not be installed.
+ */
+export async function installPython(target: string, packages: readonly string[]) {
+  const options = ['--quiet', '--no-deps', '--no-compile', '--target', target];
+  const missing = await promisify(execFile)('python3', [
+    '-m',
+    'pip',
+    'install',
+    ...options,
+    ...packages,
+  ]).then(
+    () => undefined,
+    (error: Error) => `pip could not fetch ${packages[0]}: ${error.message.slice(0, 200)}`,
+  );
+  return { env: { ...process.env, PYTHONPATH: target, PYTHONDONTWRITEBYTECODE: '1' }, missing };
+}
+
 /** `npm test` hands the settings of this folder on to every npm below it. Those of the machine, as its registry, stay. */
 function withoutOurSettings(): NodeJS.ProcessEnv {
   const env = { ...process.env };

@@ -27,6 +27,25 @@ const HEADERS = {
   'x-accel-buffering': 'no',
 };
 
+/** Text that is encoded once for all clients that receive it. Both fields share their bytes. */
+export interface EncodedText {
+  readonly plain: Buffer;
+  /** As a chunk of HTTP/1.1. */
+  readonly chunk: Buffer;
+}
+
+/** `text` must not be empty: an empty chunk ends the response. */
+export function encodeText(text: string): EncodedText {
+  const framed = frameChunk(text);
+  // Not from the buffer pool: a cached event would retain a whole slab of it.
+  const chunk = Buffer.alloc(Buffer.byteLength(framed), framed);
+  return { plain: chunk.subarray(chunk.indexOf('\n') + 1, -2), chunk };
+}
+
+function frameChunk(text: string): string {
+  return `${Buffer.byteLength(text).toString(16)}\r\n${text}\r\n`;
+}
+
 export interface StreamParts {
   readonly ports: Clock;
   readonly access: Pick<Access, 'era'>;
@@ -46,6 +65,8 @@ export class EventStream {
   readonly #line: Line;
   /** Where events go once the headers have gone. */
   #sink: Writable;
+  /** Whether the sink is the socket of a chunked response, so that the framing is done here. */
+  #framesChunks = false;
   readonly #parts: StreamParts;
   readonly #holder: string;
   /** When what he has shown ends, milliseconds since 1970; 0: never. */
@@ -110,13 +131,14 @@ export class EventStream {
   }
 
   /** One event or several, each with its empty line; or a piece of one whose others follow as soon as there is room. */
-  write(text: string | Buffer): void {
+  write(text: string | EncodedText): void {
     if (this.isOver) return;
     if (!this.#out.headersSent) this.#open();
-    if (this.isOver) return;
+    // An empty chunk would end the response.
+    if (this.isOver || text === '') return;
     // What comes now has an id of its own.
     this.#place = '';
-    if (this.#sink.write(text)) return;
+    if (this.#sink.write(this.#framed(text))) return;
     if (!this.#isFull) {
       this.#fullSinceMs = this.#parts.ports.nowMs();
       this.#line.setTimeout(HTTP_UNREAD_MS_MAX);
@@ -162,14 +184,25 @@ export class EventStream {
     this.end(`event: problem\ndata: ${JSON.stringify(problemOf(error))}\n\n`);
   }
 
+  #framed(text: string | EncodedText): string | Buffer {
+    if (typeof text === 'string') return this.#framesChunks ? frameChunk(text) : text;
+    return this.#framesChunks ? text.chunk : text.plain;
+  }
+
+  /**
+   * Over HTTP/1.1 the response is chunked. Without chunks, some clients wait until their read buffer
+   * is full: see findings/requests-buffers-unchunked-streams.sh.
+   */
   #open(): void {
-    const isShared = this.#out.req.httpVersionMajor > 1;
-    // Its end is that of the connection, unless that has others too: without chunks each event is one piece.
-    this.#out.removeHeader('transfer-encoding');
+    const { httpVersion, httpVersionMajor } = this.#out.req;
+    const isShared = httpVersionMajor > 1;
+    if (httpVersion !== '1.1') this.#out.removeHeader('transfer-encoding');
     this.#out.writeHead(200, isShared ? HEADERS : { ...HEADERS, connection: 'close' });
     this.#out.flushHeaders();
-    // Nothing is added to what is written from here on. Who has not been answered an earlier request yet has no socket.
+    // The response would frame each event anew for each client, in four writes, so it is bypassed.
+    // That is not possible behind a pipelined request: until its turn it has no socket.
     this.#sink = this.#out.socket ? this.#line : this.#out;
+    this.#framesChunks = this.#sink !== this.#out && this.#out.chunkedEncoding === true;
     this.#sink.on('drain', () => this.#drained());
     this.#begin(RESPONSE_ALREADY_SENT);
     // Who asks for the headers alone has them.

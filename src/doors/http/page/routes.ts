@@ -5,7 +5,7 @@ import { isRollcallError, RollcallError } from '../../../types/errors.js';
 import { madeOnce } from '../../../types/groups.js';
 import { holderOf } from '../../../types/shares.js';
 import { send, sendJson } from '../answer.js';
-import { EventStream, type StreamParts } from '../event-stream.js';
+import { EventStream, encodeText, type StreamParts } from '../event-stream.js';
 import { partyOf } from '../routes/asked.js';
 import type { Parts } from '../routes/route.js';
 import { pathOf } from '../routes/values.js';
@@ -93,7 +93,7 @@ const GOING = 'event: going\ndata: {}\n\n';
 
 /** Encoded once for all who get it. */
 const eventOf = madeOnce(({ tag, text }: Made) =>
-  Buffer.from(`event: view\nid: ${tag}\ndata: ${text}\n\n`),
+  encodeText(`event: view\nid: ${tag}\ndata: ${text}\n\n`),
 );
 
 /** Views as streams of events. Nobody has a queue: who takes nothing for a while gets the newest view next. */

@@ -19,7 +19,7 @@ import { isRollcallError, RollcallError } from '../../../types/errors.js';
 import type { Instance, InstanceFilter } from '../../../types/instance.js';
 import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../types/limits.js';
 import type { Time } from '../../../types/ports.js';
-import { EventStream } from '../event-stream.js';
+import { type EncodedText, EventStream, encodeText } from '../event-stream.js';
 import { partyOf, type Request } from './asked.js';
 import { type EventId, eventText, seenBy } from './event-text.js';
 import { instancesTexts, instanceText } from './instance-text.js';
@@ -58,7 +58,7 @@ function pump(
   telling: Telling,
   fail: (error: unknown) => void,
 ): () => void {
-  let texts: Iterator<string> | undefined;
+  let texts: Iterator<string | EncodedText> | undefined;
   return () => {
     try {
       while (!stream.isFull && !stream.isOver) {
@@ -101,7 +101,7 @@ const TYPES: Readonly<Record<RollChange['type'], string>> = {
 };
 
 /** Of one revision, by the first of them: those who want all are told the same. */
-const toAll = new WeakMap<RollChange, string>();
+const toAll = new WeakMap<RollChange, EncodedText>();
 
 class Telling {
   readonly #filter: InstanceFilter | undefined;
@@ -129,7 +129,7 @@ class Telling {
   }
 
   /** Events; a long one comes in pieces. */
-  *of(set: RollSet): Generator<string> {
+  *of(set: RollSet): Generator<string | EncodedText> {
     const { changed, history, settings } = set;
     const missed = this.#missed(set);
     if (missed === undefined) yield* this.#snapshot(set);
@@ -189,7 +189,7 @@ class Telling {
     yield `],"revision":${revision},"marked":${marked},"otherHistory":${otherHistory}}\n\n`;
   }
 
-  *#changes(changes: readonly RollChange[], history: string): Generator<string> {
+  *#changes(changes: readonly RollChange[], history: string): Generator<string | EncodedText> {
     for (let from = 0; from < changes.length; ) {
       const { revision } = changes[from]!;
       const next = changes.findIndex((change, i) => i > from && change.revision !== revision);
@@ -221,13 +221,15 @@ class Telling {
   }
 }
 
-function textToAll(changes: readonly RollChange[], history: string): string | undefined {
+function textToAll(changes: readonly RollChange[], history: string): EncodedText | undefined {
   const [first] = changes;
   const known = toAll.get(first!);
   if (known !== undefined) return known;
   const text = changesText(changes, history);
-  if (text !== undefined) toAll.set(first!, text);
-  return text;
+  if (text === undefined) return undefined;
+  const encoded = encodeText(text);
+  toAll.set(first!, encoded);
+  return encoded;
 }
 
 function changesText(changes: readonly RollChange[], history: string): string | undefined {

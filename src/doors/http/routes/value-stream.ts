@@ -8,7 +8,7 @@ import type { RollcallError } from '../../../types/errors.js';
 import type { EventBatch } from '../../../types/event.js';
 import { historyToken } from '../../../types/history.js';
 import { asRevision } from '../../../types/ids.js';
-import { EventStream } from '../event-stream.js';
+import { type EncodedText, EventStream, encodeText } from '../event-stream.js';
 import { partyOf, type Request } from './asked.js';
 import { type EventId, eventText, seenBy } from './event-text.js';
 import type { Parts } from './route.js';
@@ -82,7 +82,7 @@ class ValueStream implements CallSink {
 }
 
 /** Undefined: there is nothing to tell. */
-function textOf(delivery: Delivery, history: string): string | undefined {
+function textOf(delivery: Delivery, history: string): string | EncodedText | undefined {
   switch (delivery.type) {
     case 'snapshot':
       return snapshotText(delivery, history);
@@ -109,14 +109,14 @@ function snapshotText(snapshot: SnapshotDelivery, history: string): string {
 }
 
 /** Of what all who watch the same place are told. */
-const texts = new WeakMap<EventBatch, string>();
+const texts = new WeakMap<EventBatch, EncodedText>();
 
-function eventsText(batch: EventBatch, history: string): string {
+function eventsText(batch: EventBatch, history: string): EncodedText {
   let text = texts.get(batch);
   if (text === undefined) {
     const { revision } = batch;
     const data = JSON.stringify(toJson('Events', eventsMessage(batch)));
-    text = eventText('events', data, { history, revision });
+    text = encodeText(eventText('events', data, { history, revision }));
     texts.set(batch, text);
   }
   return text;

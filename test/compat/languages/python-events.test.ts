@@ -1,0 +1,50 @@
+/**
+ * Goal: Python's `requests` and sseclient-py deliver a server-sent event when it arrives, not when
+ * later bytes have filled their read buffer.
+ */
+import { fileURLToPath } from 'node:url';
+import { expect, onTestFinished, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import { TestCluster } from '../../support/cluster.js';
+import { figure, summary } from '../../support/drill.js';
+import { installPython } from '../../support/install.js';
+import { Program, removeFolder, workFolder } from '../../support/languages.js';
+
+const PROGRAM = fileURLToPath(new URL('../../support/programs/reads-events.py', import.meta.url));
+const PACKAGES = [
+  'requests==2.34.2',
+  'sseclient-py==2.1.2',
+  'urllib3==2.8.1',
+  'certifi==2026.10.19.post1',
+  'charset-normalizer==3.5.3',
+  'idna==3.22',
+];
+/** The interval of keep-alive comments: a client that needs one of them for an event is late. */
+const KEEP_ALIVE_MS = 5_000;
+const CHANGES = 5;
+
+test('requests and sseclient-py deliver each change before the next keep-alive', async (context) => {
+  const folder = workFolder();
+  onTestFinished(() => removeFolder(folder));
+  const { env, missing } = await installPython(folder, PACKAGES);
+  if (missing !== undefined) return context.skip(missing);
+  const cluster = await TestCluster.start();
+  const client = connect(cluster.endpoints);
+  onTestFinished(() => client.close());
+  const url = `http://${cluster.members[0]!.httpAddress}/api/v1/services/web`;
+  let port = 8_000;
+  for (const reader of ['requests', 'sseclient']) {
+    const program = new Program(['python3', PROGRAM, reader, url], folder, env);
+    onTestFinished(() => program.kill());
+    await program.until(/"instances"/);
+    const delays: number[] = [];
+    for (let i = 0; i < CHANGES; i++) {
+      await client.register('web', { address: '127.0.0.1', port: ++port });
+      const startMs = performance.now();
+      await program.until(new RegExp(`"JOIN".*"port":${port}`));
+      delays.push(performance.now() - startMs);
+    }
+    figure(`${reader}: a change is delivered after`, summary(delays));
+    expect(Math.max(...delays)).toBeLessThan(KEEP_ALIVE_MS);
+  }
+}, 180_000);
