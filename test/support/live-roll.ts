@@ -28,6 +28,8 @@ const PATIENCE_MS = 20_000;
 export class LiveRoll {
   readonly registrations: Registration[] = [];
   readonly leaves: string[] = [];
+  /** Ids of instances that were listed as suspects. */
+  readonly suspected: string[] = [];
   /** Endings of registrations: REPLACED, FAILED and the like, and every registering anew. */
   readonly upsets: string[] = [];
   readonly service: string;
@@ -106,6 +108,7 @@ export class LiveRoll {
     for await (const event of this.#watcher.roll(this.service)) {
       if (event.type === 'snapshot') for (const { id } of event.instances) this.#present.add(id);
       if (event.type === 'join') this.#present.add(event.instance.id);
+      if ('instance' in event && event.instance.suspect) this.suspected.push(event.instance.id);
       if (event.type !== 'leave') continue;
       this.#present.delete(event.instance.id);
       this.leaves.push(`${event.instance.id} ${event.reason}`);

@@ -1,4 +1,5 @@
 /** How many sessions a held registration leaves behind when its cluster, or its id, is not to be had. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { HoldState } from '../../../../src/gen/index.js';
@@ -12,10 +13,10 @@ async function setUp(members: 1 | 3) {
   const client = cluster.connect({ timeoutMs: 20_000 });
   const caller = new Client(cluster.endpoints[0]!, credentials.createInsecure());
   onTestFinished(() => caller.close());
-  const hold = (id: string, port: number, graceMs = 2_000) => {
+  const hold = (id: string, port: number, graceMs = 2_000, sessionTimeoutMs = 60_000) => {
     const { path, requestSerialize, responseDeserialize } = services.Catalog.Hold;
     const place = { service: 'held', id, port, address: '10.0.0.1' };
-    const terms = { ...place, label: 'holder', sessionTimeoutMs: 60_000, graceMs };
+    const terms = { ...place, label: 'holder', sessionTimeoutMs, graceMs };
     const call = caller.makeServerStreamRequest(path, requestSerialize, responseDeserialize, terms);
     const ended = new Promise<void>((resolve) => call.on('error', () => resolve()));
     call.on('data', () => undefined);
@@ -40,6 +41,23 @@ test('a hold that began without a quorum has one session when there is one again
   await until(async () => (await client.instances('held')).instances.length === 3, 'all are held');
   expect(await held()).toBe(3);
   for (const { call } of holds) call.cancel();
+});
+
+test('a held instance stays registered through a loss of the quorum that outlasts its timeout', async () => {
+  const { cluster, client, hold } = await setUp(3);
+  const timeoutMs = 3_000;
+  const { call } = hold('a', 1, 2_000, timeoutMs);
+  const list = async () => (await client.instances('held')).instances;
+  const { incarnation } = await until(async () => (await list())[0], 'it is held');
+  const others = cluster.members.slice(1).map(({ name }) => name);
+  for (const name of others) cluster.pause(name);
+  await sleep(2 * timeoutMs);
+  for (const name of others) cluster.resume(name);
+  await list();
+  await sleep(timeoutMs + 1_000);
+  expect(await list()).toMatchObject([{ id: 'a', incarnation }]);
+  expect(await client.admin.departures('held')).toEqual([]);
+  call.cancel();
 });
 
 test('holds that are refused leave no session', async () => {

@@ -1,0 +1,110 @@
+/**
+ * Goal: live servers stay in the list through losses of the quorum and kills of all members that
+ * outlast their sessions (contract S18). Method: member processes, a subscriber, and the departures
+ * on record. At full length: 60 SDK servers, the default timeout, and ten outages of 20 s each.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, onTestFinished, test } from 'vitest';
+import { type Client, connect } from '../../../src/client/index.js';
+import { SESSION_TIMEOUT_MS_DEFAULT } from '../../../src/types/limits.js';
+import { TestCluster } from '../../support/cluster.js';
+import { figure, progress, scaled, summary, until } from '../../support/drill.js';
+import { LiveRoll } from '../../support/live-roll.js';
+
+const SERVERS = scaled(12, 60);
+const ROUNDS = scaled(1, 10);
+const SESSION_MS = scaled(8_000, SESSION_TIMEOUT_MS_DEFAULT);
+/** Twice the timeout: the request for the next session has waited for a whole timeout too. */
+const OUTAGE_MS = 2 * SESSION_MS;
+const TEST_MS = ROUNDS * 90_000;
+
+/** Begins an outage, and returns how to end it. */
+type Outage = (cluster: TestCluster, round: number) => Promise<() => void>;
+
+/** By turns SIGSTOP and SIGKILL, of the leader and a follower or of both followers. */
+const loseQuorum: Outage = async (cluster, round) => {
+  const leader = await cluster.untilLeader();
+  const followers = cluster.members.map(({ name }) => name).filter((name) => name !== leader);
+  const names = round % 4 < 2 ? [leader, followers[0]!] : followers;
+  if (round % 2 === 1) return kill(cluster, names);
+  for (const name of names) cluster.signal(name, 'SIGSTOP');
+  return () => {
+    for (const name of names) cluster.signal(name, 'SIGCONT');
+  };
+};
+
+const killAll: Outage = (cluster) =>
+  kill(
+    cluster,
+    cluster.members.map(({ name }) => name),
+  );
+
+async function kill(cluster: TestCluster, names: readonly string[]): Promise<() => void> {
+  await Promise.all(names.map((name) => cluster.kill(name)));
+  return () => {
+    for (const name of names) cluster.start(name);
+  };
+}
+
+/** Waits until the sessions from before the outage have ended, with anything left in them. */
+async function untilOldSessionsEnd(client: Client, old: ReadonlySet<number>): Promise<void> {
+  while ((await listSessions(client)).some((id) => old.has(id))) await sleep(500);
+}
+
+async function listSessions(client: Client): Promise<number[]> {
+  const ids: number[] = [];
+  for await (const { id } of client.admin.sessions({ timeoutMs: 20_000 })) ids.push(id);
+  return ids;
+}
+
+async function runDrill(name: string, outage: Outage): Promise<void> {
+  const cluster = await TestCluster.start();
+  const { endpoints } = cluster;
+  const client = connect(endpoints);
+  onTestFinished(() => client.close());
+  const options = { endpoints, clients: SERVERS, sessionTimeoutMs: SESSION_MS };
+  const servers = await LiveRoll.start({ ...options, onEnd: onTestFinished });
+  await until(() => servers.size === SERVERS, 'the subscriber sees all servers');
+  const departures = new Map<string, string>();
+  const recoveries: number[] = [];
+  for (let round = 0; round < ROUNDS; round++) {
+    const old = new Set(await listSessions(client));
+    const end = await outage(cluster, round);
+    await sleep(OUTAGE_MS);
+    expect(servers.registered).toBe(0);
+    end();
+    const endedAtMs = performance.now();
+    await until(() => servers.registered === SERVERS, 'all servers are registered again', 40_000);
+    recoveries.push(performance.now() - endedAtMs);
+    // Only the last 50 departures are kept, and each takeover is one: read early, and read again.
+    const readDepartures = async (): Promise<void> => {
+      for (const { id, revision, reason } of await client.admin.departures(servers.service))
+        if (reason !== 'replaced') departures.set(`${id}@${revision}`, reason);
+    };
+    await readDepartures();
+    await untilOldSessionsEnd(client, old);
+    await readDepartures();
+    progress(`${name}, ${round + 1}: ${servers.leaves.length} left, ${departures.size} on record`);
+  }
+  figure(`${name}: outages of ${OUTAGE_MS / 1_000} s with ${SERVERS} servers`, ROUNDS);
+  figure(`${name}: left the list, as seen by a subscriber`, servers.leaves.length);
+  figure(`${name}: turned suspect, as seen by a subscriber`, servers.suspected.length);
+  figure(`${name}: departures on record other than takeovers`, departures.size);
+  figure(`${name}: all registered again after`, summary(recoveries));
+  expect(servers.leaves).toEqual([]);
+  expect(servers.suspected).toEqual([]);
+  expect([...departures]).toEqual([]);
+  expect(servers.size).toBe(SERVERS);
+}
+
+test(
+  'no live server leaves the list when the quorum is lost and returns',
+  () => runDrill('quorum lost', loseQuorum),
+  TEST_MS,
+);
+
+test(
+  'no live server leaves the list when all members are killed and restarted',
+  () => runDrill('all killed', killAll),
+  TEST_MS,
+);
