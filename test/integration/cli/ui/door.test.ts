@@ -1,4 +1,5 @@
 /** Goal: `rollcall ui` shows the page to one browser, brings the token along, and goes on when a member dies or hangs. */
+import { once } from 'node:events';
 import { createServer, request, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
@@ -165,3 +166,17 @@ test.each(['http://other.example/ui/', '//other.example/ui/', '/\\other.example/
     expect([status, forwarded]).toEqual([400, 0]);
   },
 );
+
+test('an event stream is relayed with chunked encoding while it is open', async () => {
+  const { place, server } = await startMember('r1');
+  const door = await open([place]);
+  const headers = credentialsOf(await ask(door.address));
+  server.removeAllListeners('request').on('request', (_, response) => {
+    response.writeHead(200, { 'content-type': 'text/event-stream' }).write('data: 1\n\n');
+  });
+  const call = request(`${new URL(door.address).origin}/ui/views/now`, { headers }).end();
+  const [response] = await once(call, 'response');
+  expect(response.headers['transfer-encoding']).toBe('chunked');
+  expect(String(await once(response, 'data'))).toBe('data: 1\n\n');
+  response.destroy();
+});
