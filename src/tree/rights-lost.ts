@@ -8,6 +8,7 @@ import type { RemoveRule, SetRule } from '../types/command.js';
 import type { SessionId } from '../types/ids.js';
 import { namespaceOf, rootAbove, rootOf } from '../types/namespace.js';
 import { nameOf, ROOT } from '../types/path.js';
+import { isTtlSessionName } from '../types/session.js';
 import { removalMeant, ruleMeant } from './commands/rule.js';
 import { isInstance, type NodeRecord } from './nodes.js';
 import type { Rights } from './rights.js';
@@ -22,16 +23,35 @@ export interface Lost {
 
 const NOTHING: Lost = { isSession: false, nodes: [] };
 
-export function lostBy(session: SessionRecord, rights: Rights): Lost {
+const TOKEN = 'token:';
+/** The time of a preview, which shows what a rule changes and not what expires. */
+const BEFORE_ANY_EXPIRY = 0;
+
+/** `time`: milliseconds since 1970. */
+export function lostBy(session: SessionRecord, rights: Rights, time: number): Lost {
   const { identities, namespace, ephemerals } = session;
   // Nobody has said who he is: then nobody has made anything in it.
   if (rights.mode !== 'enforce' || identities.length === 0) return NOTHING;
-  if (!rights.isKnown(identities, rootOf(namespace)))
+  // Other sessions have a connection, which is closed when its token is no longer valid.
+  const isConnectionless = session.keeping !== undefined || isTtlSessionName(session.secretHash);
+  const isUnauthenticated = isConnectionless && hasInvalidToken(identities, rights, time);
+  if (isUnauthenticated || !rights.isKnown(identities, rootOf(namespace)))
     return { isSession: true, nodes: [...ephemerals] };
   const nodes: NodeRecord[] = [];
   for (const node of ephemerals)
     if (isInstance(node) && !mayKeep(node.path, identities, rights)) nodes.push(node);
   return nodes.length === 0 ? NOTHING : { isSession: false, nodes };
+}
+
+/** Whether one of the identities is a token that was revoked, or has expired by `time`. */
+export function hasInvalidToken(
+  identities: readonly string[],
+  rights: Rights,
+  time: number,
+): boolean {
+  const isRevoked = (identity: string) =>
+    identity.startsWith(TOKEN) && rights.token(identity.slice(TOKEN.length)) === undefined;
+  return identities.some(isRevoked) || rights.hasExpiredToken(identities, time);
 }
 
 /** Whoever may write there could have made it, too. */
@@ -44,9 +64,9 @@ export interface Review {
   readonly hasLost: boolean;
 }
 
-export function* reviewsOf({ sessions, rights }: TreeState): Iterable<Review> {
+export function* reviewsOf({ sessions, rights }: TreeState, time: number): Iterable<Review> {
   for (const session of sessions.values()) {
-    const { isSession, nodes } = lostBy(session, rights);
+    const { isSession, nodes } = lostBy(session, rights, time);
     yield { session: session.id, hasLost: isSession || nodes.length > 0 };
   }
 }
@@ -68,10 +88,10 @@ export function previewRule(state: TreeState, root: string, change: RuleChange):
   for (const session of state.sessions.values()) {
     // Rules of one namespace say nothing of others, and its admin may ask as often as he likes.
     if (root !== ROOT && rootOf(session.namespace) !== root) continue;
-    const { nodes } = lostBy(session, after);
+    const { nodes } = lostBy(session, after, BEFORE_ANY_EXPIRY);
     if (nodes.length === 0) continue;
     // They leave already, whatever becomes of this change.
-    const gone = new Set(lostBy(session, state.rights).nodes);
+    const gone = new Set(lostBy(session, state.rights, BEFORE_ANY_EXPIRY).nodes);
     for (const node of nodes)
       if (isInstance(node) && !gone.has(node))
         leaving.set(node.parent!, (leaving.get(node.parent!) ?? 0) + 1);

@@ -127,6 +127,12 @@ export class Rights {
     });
   }
 
+  /** When the first token of any namespace expires after `time`; Infinity if none does. */
+  nextTokenExpiry(time: number): number {
+    const later = this.tokensWithExpiry.filter(({ rule }) => rule.endsAt > time);
+    return later.reduce((next, { rule }) => Math.min(next, rule.endsAt), Number.POSITIVE_INFINITY);
+  }
+
   /** By their names. All namespaces trust the same. */
   get issuers(): ReadonlyMap<string, IssuerRule> {
     this.#issuers ??= new Map(

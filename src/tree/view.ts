@@ -23,7 +23,7 @@ import {
 } from '../types/node.js';
 import { comparePaths, parentPath, ROOT, textBytes } from '../types/path.js';
 import type { Departure, PastValue } from '../types/record.js';
-import type { SessionInfo } from '../types/session.js';
+import { isTtlSessionName, type SessionInfo, type TtlSession } from '../types/session.js';
 import { NO_SETTINGS, type ServiceSettings } from '../types/settings.js';
 import { allows, permits, shownAcl } from './access.js';
 import type { AuditRequest } from './audit.js';
@@ -238,6 +238,15 @@ export class TreeView {
     return findExpiringTokens(this.state, now);
   }
 
+  /** The session that owns the node, if it is that of a TTL registration. */
+  ttlSessionAt(path: string): TtlSession | undefined {
+    const node = this.state.nodes.get(path);
+    const session = node && this.state.ownerOf(node);
+    if (session === undefined || !isTtlSessionName(session.secretHash)) return undefined;
+    const { id, secretHash: name, identities, timeoutMs, lastSeq } = session;
+    return { id, name, identities, timeoutMs, lastSeq };
+  }
+
   *sessions(): Iterable<SessionInfo> {
     for (const session of this.state.sessions.values()) yield infoOf(session);
   }
@@ -256,8 +265,8 @@ export class TreeView {
   }
 
   /** Each session, and whether its owner has lost the right to something of it. They may come and go meanwhile. */
-  reviews(): Iterable<Review> {
-    return reviewsOf(this.state);
+  reviews(time: number): Iterable<Review> {
+    return reviewsOf(this.state, time);
   }
 
   get sessionCount(): number {

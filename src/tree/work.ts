@@ -5,6 +5,7 @@
 import { authorOf, type KnownAuthor, NO_AUTHOR } from '../codec/author.js';
 import { isBelowServices } from '../codec/instance.js';
 import type { StatDraft } from '../codec/node-row.js';
+import { MEMBER_ITSELF } from '../types/access.js';
 import type { Envelope, Raise } from '../types/command.js';
 import type { RefusalCode } from '../types/errors.js';
 import type { Cause, EventType, TreeEvent } from '../types/event.js';
@@ -386,12 +387,22 @@ export class Work {
     this.state.rewrite(parent, stat);
   }
 
-  /** By whose rights the session has what it has. */
+  /**
+   * The sender's own identities. Undefined if a member sends the entry with its own permissions: a
+   * session never inherits those, or revoking its user's would no longer end it.
+   */
+  get userIdentities(): readonly string[] | undefined {
+    const { identities } = this.envelope;
+    return identities.includes(MEMBER_ITSELF) ? undefined : identities;
+  }
+
+  /** Records whose permissions the session's nodes depend on (`rights-lost.ts`). */
   #noteOwner(): void {
-    const { session, envelope } = this;
-    if (session === undefined || isSame(session.identities, envelope.identities)) return;
+    const { session, userIdentities: identities } = this;
+    if (session === undefined || identities === undefined) return;
+    if (isSame(session.identities, identities)) return;
     this.state.tracker.touch(session);
-    session.identities = envelope.identities;
+    session.identities = identities;
   }
 
   #leave(node: NodeRecord, cause: Cause, hand: Author): void {

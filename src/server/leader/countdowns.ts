@@ -390,24 +390,29 @@ function keyOf({ service, id, revision }: Omit<ExpireOverride, 'kind'>): string 
 
 interface ReviewsPorts {
   readonly state: { readonly tree: Pick<Tree, 'rights' | 'reviews'> };
+  /** A lower bound of the time with which the next proposal is applied. */
+  stampMs(): number;
   propose(body: LeaderCommand): void;
 }
 
 /**
- * After each change of the rules, and at the beginning of a leadership, the leader looks at every session once:
- * whether the rules still let its owner have what he has. It proposes to look again where they don't; what goes is
- * decided when that is applied.
+ * After each change of the rules, when a token expires, and at the start of a term, the leader
+ * checks every session once for nodes that its owner is no longer allowed to have. It proposes a
+ * review of those sessions; what is removed is decided when the review is applied.
  */
-export function createReview({ state, propose }: ReviewsPorts): () => void {
+export function createReview({ state, stampMs, propose }: ReviewsPorts): () => void {
   /** Of the rules that the walk under way, or the last one, is about. */
   let era: object | undefined;
   let rest: Iterator<Review> | undefined;
+  let nextExpiry = Number.POSITIVE_INFINITY;
   /** Once per session tick. */
   return () => {
     const { rights } = state.tree;
-    if (rights.era !== era) {
+    const time = stampMs();
+    if (rights.era !== era || time >= nextExpiry) {
       era = rights.era;
-      rest = rights.mode === 'enforce' ? state.tree.reviews()[Symbol.iterator]() : undefined;
+      nextExpiry = rights.nextTokenExpiry(time);
+      rest = rights.mode === 'enforce' ? state.tree.reviews(time)[Symbol.iterator]() : undefined;
     }
     let room = EXPIRIES_PER_TICK_MAX;
     for (let i = 0; i < PIECE && room > 0; i++) {

@@ -225,7 +225,7 @@ export class Leading {
     const reaping = { state, stampMs, propose: reap };
     this.#clocks = new SessionClocks(this.#tuning.sessionTickMs);
     this.#reaper = new Reaper(reaping, { tickMs, containerIdleMs });
-    this.#review = createReview({ state, propose });
+    this.#review = createReview({ state, stampMs, propose });
     this.#suspects = new SuspectMonitor({ state, sessions: this.#clocks, stampMs, propose });
   }
 

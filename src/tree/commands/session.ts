@@ -2,7 +2,6 @@
  * The life of sessions. Nothing here looks at a clock: the leader decides when to propose, apply decides
  * whether that still holds (contract 5, 6).
  */
-import { MEMBER_ITSELF } from '../../types/access.js';
 import type {
   AttachSession,
   DetachSession,
@@ -39,7 +38,7 @@ export function applyOpen(body: OpenSession, work: Work): Outcome {
     member: work.envelope.origin.member,
     namespace: work.envelope.namespace ?? '',
     holder: holderOf(work.envelope.identities),
-    identities: spokenFor(work) ?? [],
+    identities: work.userIdentities ?? [],
   });
   work.state.addSession(session);
   work.change = { type: 'opened', session: session.id, epoch: 1 };
@@ -105,16 +104,11 @@ export function applyRevoke(body: RevokeSession, work: Work): Removed | Refused 
 export function applyReview({ session: id }: ReviewSession, work: Work): Done {
   const session = work.state.sessions.get(id);
   if (session === undefined) return DONE;
-  const { isSession, nodes } = lostBy(session, work.state.rights);
+  const { isSession, nodes } = lostBy(session, work.state.rights, work.time);
   work.hand = { who: '', why: `${session.identities.at(-1)} may no longer register it` };
   if (isSession) endSession(session, 'denied', work);
   else for (const node of inOrder(nodes)) work.delete(node, 'denied');
   return DONE;
-}
-
-/** A member opens and resumes sessions of ZooKeeper's clients itself: they say who they are only later. */
-function spokenFor({ envelope: { identities } }: Work): readonly string[] | undefined {
-  return identities.includes(MEMBER_ITSELF) ? undefined : identities;
 }
 
 function inOrder(nodes: Iterable<NodeRecord>): readonly NodeRecord[] {
@@ -132,7 +126,7 @@ function attach(session: SessionRecord, work: Work): SessionAttached {
   session.detached = false;
   session.lastRevision = work.revision;
   session.member = work.envelope.origin.member;
-  session.identities = spokenFor(work) ?? session.identities;
+  session.identities = work.userIdentities ?? session.identities;
   work.change = { type: 'attached', session: session.id, epoch: session.epoch };
   return attached(session);
 }

@@ -25,12 +25,10 @@ import { comparePaths, parentPath } from '../../types/path.js';
 import { holderOf } from '../../types/shares.js';
 import { addKeeper, endButInstances } from '../keepers.js';
 import { isInstance, type NodeRecord } from '../nodes.js';
-import { mayKeep } from '../rights-lost.js';
+import { hasInvalidToken, mayKeep } from '../rights-lost.js';
 import type { SessionRecord } from '../sessions.js';
 import { DONE, refused, type Work } from '../work.js';
 import { isTakenOff } from './catalog.js';
-
-const TOKEN = 'token:';
 
 /** Ends a session that timed out. Its instances become suspects, and all its other nodes go. */
 export function timeOutSession(session: SessionRecord, body: ExpireSession, work: Work): void {
@@ -89,11 +87,7 @@ function isStillAuthorized(
   { path, identities }: Pick<SuspectRow, 'path' | 'identities'>,
   { state: { rights }, time }: Work,
 ): boolean {
-  const hasRevokedToken = identities.some(
-    (identity) =>
-      identity.startsWith(TOKEN) && rights.token(identity.slice(TOKEN.length)) === undefined,
-  );
-  if (hasRevokedToken || rights.hasExpiredToken(identities, time)) return false;
+  if (hasInvalidToken(identities, rights, time)) return false;
   return rights.mode !== 'enforce' || identities.length === 0 || mayKeep(path, identities, rights);
 }
 

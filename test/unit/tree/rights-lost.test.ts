@@ -23,7 +23,7 @@ describe('a change of rules', () => {
     if (as.startsWith('digest:')) driver.as(as, create('/services/web'));
     driver.as(as, body, session);
     const review = () => driver.apply({ kind: 'reviewSession', session: session! });
-    const hasLost = () => [...driver.tree.reviews()].some((each) => each.hasLost);
+    const hasLost = () => [...driver.tree.reviews(0)].some((each) => each.hasLost);
     return { driver, session: session!, review, hasLost };
   }
   const take = (name: string) => setRule(name, holder('caller'));
@@ -56,6 +56,13 @@ describe('a change of rules', () => {
       secretHash: openBody({ secret: 7 }).secretHash,
     });
     driver.ask(take('digest:web:x'));
+    expect(review().events).toMatchObject([{ path: '/services/web/a', cause: 'denied' }]);
+  });
+
+  it('still applies after a member has written in the session with its own permissions', () => {
+    const { driver, session, review } = registered();
+    expect(driver.as('member:itself', register('web', 'a'), session)).toBe('registered');
+    driver.ask(take('cert:web'));
     expect(review().events).toMatchObject([{ path: '/services/web/a', cause: 'denied' }]);
   });
 
