@@ -1,33 +1,36 @@
 /**
- * Registered for as long as a client says so again, in whatever protocol, through whichever member. Each such registration has a
- * session of its own, whose name follows from who asks, and for what: so any member finds it, and none has to remember it.
- * Invariant: saying the same again writes nothing.
+ * TTL registrations, for every protocol and through any member. `ttl-holder.ts` decides who holds
+ * one.
+ *
+ * Invariants: an unchanged renewal writes nothing. Every request of a session renews it, so a
+ * request joins a session only after it has been accepted.
  */
 
-import { createHash } from 'node:crypto';
 import { validateBody } from '../codec/command.js';
-import {
-  decodeInstance,
-  decodeSpec,
-  encodeInstance,
-  instanceAt,
-  instancePath,
-} from '../codec/instance.js';
+import { decodeInstance, decodeSpec, encodeInstance, instanceAt } from '../codec/instance.js';
 import type * as wire from '../gen/index.js';
+import type { Query } from '../server/query.js';
 import { MEMBER_ITSELF } from '../types/access.js';
 import { type ErrorCode, invalid, isRollcallError, RollcallError } from '../types/errors.js';
-import { asRevision, type Revision, type SessionId } from '../types/ids.js';
+import { asRevision, type Revision } from '../types/ids.js';
 import { type Instance, type InstanceSpec, isHealthy } from '../types/instance.js';
 import { SESSION_TIMEOUT_MS_DEFAULT } from '../types/limits.js';
-import type { TreeNode } from '../types/node.js';
 import type { SessionAttached } from '../types/outcome.js';
 import { nameProblem } from '../types/path.js';
-import { shownBy } from '../types/shares.js';
 import type { CallContext } from './attach.js';
 import { type Conversation, converse } from './conversation.js';
-import { answerOf, type Caller, outcomeOf } from './operation.js';
+import { answerOf, type Caller, outcomeOf, refusedBecause } from './operation.js';
 import type { Party, Questioner } from './others.js';
 import { instanceSpec, placeOf, registerBody } from './registration.js';
+import {
+  type Holder,
+  hasDelegated,
+  isFromOtherServer,
+  isSessionOf,
+  sessionName,
+  type Target,
+  type TtlRegistration,
+} from './ttl-holder.js';
 
 export interface Kept {
   readonly instance: Instance;
@@ -39,12 +42,11 @@ export interface Kept {
 }
 
 export interface KeptCaller extends Questioner, Pick<Caller, 'ownTag'> {
-  /** That he calls from. */
+  /** The source address of the request. */
   readonly address: string;
+  /** The health checks that the caller delegates to the members, in the adapter's encoding. */
+  readonly checks?: string | undefined;
 }
-
-/** What a registration is known by, besides who asks. */
-type Named = Pick<InstanceSpec, 'service' | 'id'>;
 
 interface Terms {
   readonly spec: InstanceSpec;
@@ -99,82 +101,87 @@ export class KeptRegistrations {
   }
 
   /**
-   * Says that the server lives, and perhaps something else of it, for a protocol that does not repeat the whole. Rejects with NO_NODE
-   * when the same caller keeps none by that name. Undefined: he may not read what he keeps. A member that renews for somebody else is
-   * `MEMBER_ITSELF` with him behind it.
+   * Renews a registration, and changes it if `alter` is given, for a protocol that does not repeat
+   * it in full. Rejects like `leave`.
    */
   renew(
-    named: Named,
+    target: Target,
     caller: KeptCaller,
     alter?: (held: Instance) => InstanceSpec,
-  ): Promise<Instance | undefined> {
-    return untilUncrossed(() =>
-      converse(this.#context, caller, async (talk) => {
-        const { session, lastSeq } = await this.#sessionOf(named, caller, talk);
-        const { node } = await readPlace(talk, named);
-        const held = ownOf(session, node);
-        const isHidden = node === undefined && !caller.party.identities.includes(MEMBER_ITSELF);
-        if (held === undefined && !isHidden) throw keepsNone(named);
-        const spec = held && alter?.(held.instance);
-        if (spec === undefined || isSaidBy(spec, held!)) await talk.touch();
-        else await talk.change(registerBody(spec, KEEPING), lastSeq + 1);
-        return held?.instance;
-      }),
-    );
+  ): Promise<Instance> {
+    return this.#asHolder(target, caller, async ({ instance, node, session }, talk) => {
+      const spec = alter?.(instance);
+      if (spec === undefined || isSaidBy(spec, { instance, data: node.data })) await talk.touch();
+      else await talk.change(registerBody(spec, KEEPING), session.lastSeq + 1);
+      return instance;
+    });
   }
 
   /**
    * Renews the registration, and reports that a probe of the instance got no response. A healthy
    * instance becomes a suspect. `timeoutMs` is the longest time from a failure to this report.
    */
-  reportTimeout(named: Named, caller: KeptCaller, timeoutMs: number): Promise<void> {
-    const { service, id } = named;
-    return untilUncrossed(() =>
-      converse(this.#context, caller, async (talk) => {
-        const { session, lastSeq } = await this.#sessionOf(named, caller, talk);
-        const held = ownOf(session, (await readPlace(talk, named)).node);
-        if (held === undefined) throw keepsNone(named);
-        // The instance's own state, without an operator's drain.
-        if (!isHealthy(decodeSpec(service, id, held.data)!)) await talk.touch();
-        else await talk.change({ kind: 'reportTimeout', service, id, timeoutMs }, lastSeq + 1);
-      }),
-    );
+  reportTimeout(target: Target, caller: KeptCaller, timeoutMs: number): Promise<void> {
+    const { service, id } = target;
+    return this.#asHolder(target, caller, async ({ node, session }, talk) => {
+      // The instance's own state, without an operator's drain.
+      if (!isHealthy(decodeSpec(service, id, node.data)!)) await talk.touch();
+      else
+        await talk.change({ kind: 'reportTimeout', service, id, timeoutMs }, session.lastSeq + 1);
+    });
   }
 
-  /** Ends it at once. Rejects with NO_NODE when the same caller keeps none by that name. */
-  async leave(named: Named, caller: KeptCaller): Promise<Revision> {
-    return untilUncrossed(() =>
-      converse(this.#context, caller, async (talk) => {
-        const session = await this.#sessionOf(named, caller, talk);
-        return (await talk.change({ kind: 'closeSession' }, session.lastSeq + 1)).revision;
-      }),
-    );
+  /**
+   * Deregisters at once. Rejects with NO_NODE if the caller's identity has no such registration,
+   * and with ID_IN_USE if another server with that identity holds it.
+   */
+  leave(target: Target, caller: KeptCaller): Promise<Revision> {
+    return this.#asHolder(target, caller, async ({ session }, talk) => {
+      return (await talk.change({ kind: 'closeSession' }, session.lastSeq + 1)).revision;
+    });
   }
 
-  async #sessionOf(
-    named: Named,
-    { party }: KeptCaller,
-    talk: Conversation,
-  ): Promise<SessionAttached> {
+  /**
+   * The caller as which a member reports the results of `checks`: the holder, with the identities
+   * and permissions that its session has on record. Rejects with NO_NODE unless the holder has
+   * delegated exactly these checks.
+   */
+  async delegatorOf(target: Target, checks: string): Promise<KeptCaller> {
+    const member = { party: { identities: [MEMBER_ITSELF] }, timeoutMs: 0 };
+    const { held } = await converse(this.#context, member, (talk) =>
+      readRegistration(talk, target),
+    );
+    if (held === undefined || !hasDelegated(held.session.name, checks)) throw keepsNone(target);
+    const { identities } = held.session;
+    return { party: { identities }, address: held.instance.address, timeoutMs: 0 };
+  }
+
+  /** Runs `act` in the registration's session, if the caller is its holder. */
+  async #asHolder<Result>(
+    target: Target,
+    caller: KeptCaller,
+    act: (held: TtlRegistration, talk: Conversation) => Promise<Result>,
+  ): Promise<Result> {
     for (const name of ['service', 'id'] as const) {
-      const problem = nameProblem(named[name]);
+      const problem = nameProblem(target[name]);
       if (problem !== undefined) throw invalid(`${name}: ${problem}`);
     }
-    // This member may be behind the one that took the registration.
-    await readPlace(talk, named);
-    const session = await share(talk, this.#sessionName(party, named));
-    if (session === undefined) throw keepsNone(named);
-    return session;
+    return untilUncrossed(() =>
+      converse(this.#context, caller, async (talk) => {
+        const { held } = await readRegistration(talk, target);
+        const isOwn =
+          held && isSessionOf(held.session.name, this.#holder(caller.party, held.instance));
+        if (!isOwn) throw keepsNone(target);
+        if (isFromOtherServer(target, caller.address, held)) throw heldByOther(held.instance);
+        await join(talk, held);
+        return act(held, talk);
+      }),
+    );
   }
 
-  /** The same wherever the caller calls from: its address may change between two calls. */
-  #sessionName({ identities, namespace }: Party, { service, id }: Named): Uint8Array {
-    const place = namespace || this.#context.namespace || '';
-    const what = JSON.stringify([shownBy(identities) ?? '', place, service, id]);
-    const digest = createHash('sha256').update(what).digest();
-    const name = new Uint8Array(HASH_BYTES).fill(0xff);
-    name.set(digest.subarray(MARK_BYTES), MARK_BYTES);
-    return name;
+  #holder(party: Party, { service, id, address, port }: InstanceSpec): Holder {
+    const namespace = party.namespace || this.#context.namespace || '';
+    return { identities: party.identities, namespace, service, id, address, port };
   }
 
   /** Who says the same meanwhile gets the same answer; who says something else waits for his turn. */
@@ -202,7 +209,7 @@ export class KeptRegistrations {
     const spec = instanceSpec(message, { address, registeredAt: ports.wallMs(), ownTag });
     if (spec instanceof RollcallError) throw spec;
     const { takeover } = message;
-    const secretHash = this.#sessionName(caller.party, spec);
+    const secretHash = sessionName(this.#holder(caller.party, spec), caller.checks);
     const ttlMs = message.ttlMs || SESSION_TIMEOUT_MS_DEFAULT;
     const label = message.label || caller.address;
     const problem =
@@ -214,6 +221,13 @@ export class KeptRegistrations {
 
   async #keep(terms: Terms, caller: KeptCaller): Promise<Told> {
     const found = await converse(this.#context, caller, async (talk) => {
+      const { held, revision } = await readRegistration(talk, terms.spec);
+      if (isUnchanged(held, terms)) {
+        await join(talk, held);
+        await talk.touch();
+        return { instance: held.instance, revision };
+      }
+      await assertAcceptable(talk, terms, this.#context.ports.wallMs());
       const session = await share(talk, terms.secretHash);
       return session?.timeoutMs === terms.ttlMs ? keepIn(session, terms, talk) : undefined;
     });
@@ -230,8 +244,13 @@ export class KeptRegistrations {
   }
 }
 
-function keepsNone({ service, id }: Named): RollcallError {
+function keepsNone({ service, id }: Target): RollcallError {
   return new RollcallError('NO_NODE', `this caller keeps no ${service}/${id}`);
+}
+
+function heldByOther({ service, id, url }: Instance): RollcallError {
+  const text = `${service}/${id} is now held by the server at ${url}: only that server or an operator can change it`;
+  return new RollcallError('ID_IN_USE', text);
 }
 
 async function untilUncrossed<Result>(attempt: () => Promise<Result>): Promise<Result> {
@@ -261,50 +280,62 @@ async function share(
   }
 }
 
-async function keepIn(
-  { session, lastSeq }: SessionAttached,
+/** Joins the session that was read. If it has ended since, the request is tried again. */
+async function join(talk: Conversation, { session }: TtlRegistration): Promise<void> {
+  if ((await share(talk, session.name))?.session !== session.id)
+    throw new RollcallError('SESSION_EXPIRED', 'the registration has just ended');
+}
+
+/**
+ * Rejects as the registration would, but without a session and without a write. A denial is left to
+ * the registration itself, so that it is logged and counted; a denied caller holds nothing to renew.
+ */
+async function assertAcceptable(
+  talk: Conversation,
   { spec, takeover }: Terms,
+  time: number,
+): Promise<void> {
+  const body = registerBody(spec, { isStatic: false, takeover });
+  const response = await read(talk, { type: 'previewRegister', body, time });
+  const { preview } = answerOf(response, 'registration');
+  if (preview.type === 'refused' && preview.code !== 'DENIED') throw refusedBecause(preview);
+}
+
+async function keepIn(
+  { lastSeq }: SessionAttached,
+  terms: Terms,
   talk: Conversation,
 ): Promise<Told> {
-  const { node, revision } = await readPlace(talk, spec);
-  const held = ownOf(session, node);
-  if (held !== undefined && isSaidBy(spec, held)) {
+  const { spec, takeover } = terms;
+  const { held, revision } = await readRegistration(talk, spec);
+  // Only the TTL was new, or the same request has succeeded through another member.
+  if (isUnchanged(held, terms)) {
     await talk.touch();
     return { instance: held.instance, revision };
-  }
-  const isElsewhere =
-    held !== undefined &&
-    (held.instance.address !== spec.address || held.instance.port !== spec.port);
-  if (isElsewhere && !takeover) {
-    const text = `${spec.service}/${spec.id} is kept by a server at ${held.instance.url}: choose another id, wait until that is gone, or take its place with takeover`;
-    throw new RollcallError('ID_IN_USE', text);
   }
   const told = await talk.change(registerBody(spec, { isStatic: false, takeover }), lastSeq + 1);
   return { instance: instanceAt(spec, outcomeOf(told, 'registered')), revision: told.revision };
 }
 
-/** Whoever may only register sees what is his own; of all else nothing is said. */
-async function readPlace(talk: Conversation, { service, id }: Named) {
-  const query = { type: 'get', path: instancePath(service, id) } as const;
-  const read = { type: 'read', query, consistency: 'linearizable', floor: asRevision(0) } as const;
-  try {
-    const answer = await talk.ask(read);
-    return { node: answerOf(answer, 'node').node, revision: answer.revision };
-  } catch (error) {
-    if (isRollcallError(error, 'DENIED')) return { node: undefined, revision: asRevision(0) };
-    throw error;
-  }
+function isUnchanged(
+  held: TtlRegistration | undefined,
+  { spec, secretHash, ttlMs }: Terms,
+): held is TtlRegistration {
+  if (held === undefined || Buffer.compare(held.session.name, secretHash) !== 0) return false;
+  const { instance, node, session } = held;
+  return session.timeoutMs === ttlMs && isSaidBy(spec, { instance, data: node.data });
 }
 
-interface Held {
-  readonly instance: Instance;
-  readonly data: Uint8Array;
+async function readRegistration(talk: Conversation, { service, id }: Target) {
+  const response = await read(talk, { type: 'ttlClaim', service, id });
+  const { claim } = answerOf(response, 'ttlClaim');
+  const instance = claim && decodeInstance(claim.node);
+  const held: TtlRegistration | undefined = instance && { ...claim, instance };
+  return { held, revision: response.revision };
 }
 
-function ownOf(session: SessionId, node: TreeNode | undefined): Held | undefined {
-  if (node?.stat.owner !== session) return undefined;
-  const instance = decodeInstance(node);
-  return instance && { instance, data: node.data };
+function read(talk: Conversation, query: Query) {
+  return talk.ask({ type: 'read', query, consistency: 'linearizable', floor: asRevision(0) });
 }
 
 /** When it was registered is its own business. */
@@ -318,7 +349,3 @@ export function isSaidBy(
   const { registeredAt } = instance;
   return Buffer.compare(encodeInstance({ ...spec, registeredAt }), data) === 0;
 }
-
-const HASH_BYTES = 32;
-/** No hash of a client's secret begins so, but for one in 2^64: nobody attaches to such a session by a secret. */
-const MARK_BYTES = 8;

@@ -74,7 +74,11 @@ export type Catalog = {
    * Any member takes the next one. Nothing is written while nothing differs. Without one the instance leaves after `ttl_ms`.
    */
   readonly Keep: Method<KeepRequest, KeepResponse>;
-  /** Ends what Keep has registered for the same caller, at once. */
+  /**
+   * Ends the caller's own registration by Keep at once. The holder of a registration is an identity
+   * together with the registered address and port. Fails with NO_NODE if the identity has no such
+   * registration, and with ID_IN_USE if another server with that identity holds it.
+   */
   readonly Leave: Method<LeaveRequest, LeaveResponse>;
 };
 
@@ -619,6 +623,12 @@ export interface KeepResponse {
 export interface LeaveRequest {
   readonly service: string;
   readonly id: string;
+  /**
+   * The registered address and port, as in the response to Keep. Optional, but only with them can
+   * a server be sure not to remove a successor that has the same id and identity.
+   */
+  readonly address: string;
+  readonly port: number;
 }
 
 export interface LeaveResponse {

@@ -663,6 +663,8 @@ message KeepResponse {
 message LeaveRequest {
   string service = 1;
   string id = 2;
+  string address = 3;
+  uint32 port = 4;
 }
 message LeaveResponse {
   uint64 revision = 1;

@@ -19,7 +19,7 @@ import type {
 import type { Refused } from '../types/outcome.js';
 import type { Departure, PastValue, ShownAct } from '../types/record.js';
 import type { ServiceHealth } from '../types/service-health.js';
-import type { SessionInfo } from '../types/session.js';
+import type { SessionInfo, TtlSession } from '../types/session.js';
 import type { ServiceSettings } from '../types/settings.js';
 
 interface About<Type> {
@@ -70,6 +70,8 @@ export type Query =
   | (AboutService<'suspects'> & Page)
   /** `id` empty: of all that were in the service. */
   | (AboutService<'departures'> & { readonly id: string })
+  /** The TTL registration with this id. Internal: no adapter passes the result to a client. */
+  | (AboutService<'ttlClaim'> & { readonly id: string })
   /** Of all services, the latest first: those with this text in their id or address. */
   | { readonly type: 'left'; readonly find: string }
   | (Page<SessionId> & { readonly type: 'sessions' })
@@ -160,6 +162,8 @@ export type Answer =
   | { readonly type: 'service'; readonly service: ServiceView }
   | (Part & { readonly type: 'overrides'; readonly overrides: readonly OverrideOf[] })
   | (Part & { readonly type: 'suspects'; readonly suspects: readonly RememberedSuspect[] })
+  /** `claim` is undefined if the id is free, or registered in another way. */
+  | { readonly type: 'ttlClaim'; readonly claim: TtlClaim | undefined }
   /** Oldest first. */
   | { readonly type: 'departures'; readonly departures: readonly Departure[] }
   | (Part & { readonly type: 'sessions'; readonly sessions: readonly SessionInfo[] })
@@ -184,6 +188,13 @@ export type Answer =
     }
   /** The asker may not read that path, or lacks that grant. */
   | { readonly type: 'denied'; readonly what: string };
+
+export interface TtlClaim {
+  readonly node: TreeNode;
+  readonly session: TtlSession;
+  /** The addresses of the id's earlier registrations that are still on record. */
+  readonly formerAddresses: readonly string[];
+}
 
 /** Of a service's instances. */
 export interface StateCounts {

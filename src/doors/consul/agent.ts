@@ -23,7 +23,7 @@ import { shownBy } from '../../types/shares.js';
 import type { Answer, Asked, Backing, GuestRoute } from '../web/guest-api.js';
 import { json } from './catalog.js';
 import { ownCheckOf, serviceOf } from './entries.js';
-import { OWN_TAG, ownOf, registeredWeight, rollId, withOwn } from './own.js';
+import { delegatedChecks, OWN_TAG, ownOf, registeredWeight, rollId, withOwn } from './own.js';
 import { partyOf } from './question.js';
 import type { Reach } from './reach.js';
 import { bodyOf, isPassing, type Registration, registrationIn, textIn } from './registration.js';
@@ -61,10 +61,17 @@ function callerOf(asked: Asked): KeptCaller {
   return { party: partyOf(asked), address: asked.address, timeoutMs: 0, ownTag: OWN_TAG };
 }
 
+async function keep(
+  asked: Asked,
+  { kept }: Backing,
+  message: Messages['KeepRequest'],
+): Promise<void> {
+  await kept.keep(message, { ...callerOf(asked), checks: delegatedChecks(ownOf(message)!) });
+}
+
 async function register(asked: Asked, backing: Backing, reach: Reach): Promise<Answer> {
   const party = partyOf(asked);
-  const sender = { from: asked.address, by: shownBy(party.identities) };
-  const { ttlMs, ...first } = registrationIn(bodyOf(await asked.text()), sender, reach);
+  const { ttlMs, ...first } = registrationIn(bodyOf(await asked.text()), asked.address, reach);
   // A token may belong to a namespace, too.
   if (ownOf(first)!.probes !== undefined && rootFor(party) !== ROOT)
     throw invalid('members make checks in the default namespace only: use a TTL check');
@@ -74,7 +81,7 @@ async function register(asked: Asked, backing: Backing, reach: Reach): Promise<A
   if (ttlMs === undefined) await registerForGood(stated, asked, backing);
   else {
     const message = fromJson('KeepRequest', { ...stated, ttlMs, label: 'consul' });
-    await backing.kept.keep(message, callerOf(asked));
+    await keep(asked, backing, message);
     remember(asked, backing, message);
   }
   return DONE;
@@ -191,8 +198,10 @@ async function checked(asked: Asked, backing: Backing, isAlive: boolean): Promis
   if (instance && (await isRenewed(asked, backing, { instance, report: reportFor(instance) })))
     return DONE;
   const known = ids.map((id) => registeredAt(backing).get(keyOf(asked, id))).find(Boolean);
+  // A report restores an expired registration, but never displaces a successor.
+  const hasSuccessor = instance !== undefined && instance.suspect !== true;
   // Programs that hear this register again.
-  if (known === undefined)
+  if (known === undefined || hasSuccessor)
     throw new RollcallError(
       'NO_INSTANCE',
       `Unknown check "${checkId}": register its service again`,
@@ -201,7 +210,7 @@ async function checked(asked: Asked, backing: Backing, isAlive: boolean): Promis
   const expired = withOwn(known, { passing: ownOf(known)!.passing?.map(() => false) });
   const { reported, isHealthy } = withReport(expired, reportFor(known));
   const state = stateNumber(isHealthy ? 'UP' : 'DOWN');
-  await backing.kept.keep({ ...reported, state }, callerOf(asked));
+  await keep(asked, backing, { ...reported, state, takeover: false });
   return DONE;
 }
 

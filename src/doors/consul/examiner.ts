@@ -1,7 +1,9 @@
 /**
- * Looks after servers whose programs leave that to Consul's agent. Of the members that can be reached one looks after each; when that
- * one dies, another does. Invariant: it renews a session for the very node that this session owns, opens none, and changes the state
- * alone, so that nobody gains by what he writes into a tag.
+ * Runs the HTTP and TCP checks of Consul registrations. One reachable member checks each instance,
+ * and another takes over when it fails.
+ *
+ * Invariant: a result is reported as the registration's holder, and only for checks that the holder
+ * has registered itself. No identity or permission is taken from the tag, which can be forged.
  */
 import { createHash } from 'node:crypto';
 import { Resolver } from 'node:dns/promises';
@@ -9,7 +11,6 @@ import { once } from 'node:events';
 import { request as requestPlain } from 'node:http';
 import { request as requestSecure } from 'node:https';
 import { connect, isIP } from 'node:net';
-import type { KeptCaller } from '../../api/kept.js';
 import type { RollWhole } from '../../roll/port.js';
 import { MEMBER_ITSELF } from '../../types/access.js';
 import type { Instance } from '../../types/instance.js';
@@ -20,7 +21,7 @@ import {
   CONSUL_CHECKS_AT_ONCE_MAX,
 } from '../../types/limits.js';
 import type { Backing } from '../web/guest-api.js';
-import { type Own, ownOf, type Probe } from './own.js';
+import { delegatedChecks, type Own, ownOf, type Probe } from './own.js';
 import { hostIn, type Reach, urlOf } from './reach.js';
 
 const LOOK_MS = 500;
@@ -129,9 +130,10 @@ export class Examiner {
     const illMs = nowMs - (patient.illSinceMs ?? nowMs);
     // Who is not renewed leaves.
     if (own.goneAfterMs !== undefined && illMs > own.goneAfterMs) return;
-    if (result === 'timedOut')
-      return this.#backing.kept.reportTimeout(instance, inPlaceOf(own), detectionMs(probes));
-    await this.#backing.kept.renew(instance, inPlaceOf(own), (held) => {
+    const { kept } = this.#backing;
+    const holder = await kept.delegatorOf(instance, delegatedChecks(own)!);
+    if (result === 'timedOut') return kept.reportTimeout(instance, holder, detectionMs(probes));
+    await kept.renew(instance, holder, (held) => {
       const isCalled = isUp && ownOf(held)?.maintenance === undefined;
       return { ...held, state: isCalled ? 'UP' : 'DOWN' };
     });
@@ -150,12 +152,6 @@ function detectionMs(probes: readonly Probe[]): number {
 
 function timeoutOf({ withinMs }: Probe): number {
   return Math.min(withinMs, CONSUL_CHECK_WITHIN_MS_MAX);
-}
-
-/** The session is found by who registered, and spoken to by the member's own right. */
-function inPlaceOf({ by, from }: Own): KeptCaller {
-  const party = { identities: [MEMBER_ITSELF, by ?? `ip:${from}`] };
-  return { party, address: from, timeoutMs: 0 };
 }
 
 /** The same at each member; when one is gone, only those that it had go elsewhere. */

@@ -29,8 +29,6 @@ export interface Own {
   readonly passing?: readonly boolean[] | undefined;
   /** What members do to see whether it answers. */
   readonly probes?: readonly Probe[];
-  /** Who registered it, when members look after it: its session is found by that. Left out: nobody in particular. */
-  readonly by?: string;
   /** It leaves when it has not answered them for so long. */
   readonly goneAfterMs?: number;
   /** Why it is in maintenance. */
@@ -76,7 +74,6 @@ const OWN_FIELDS: FieldChecks<Own> = {
   ttlMs: optional(isDuration),
   passing: optional(listOf(isBoolean)),
   probes: optional(listOf(isProbe, CONSUL_PROBES_MAX)),
-  by: optional(isString),
   goneAfterMs: optional(isDuration),
   maintenance: optional(isString),
 };
@@ -88,6 +85,11 @@ const parsed = madeOnce((tags: Instance['tags']) => ({
 /** Undefined if the instance was not registered by Consul's API, or its tag is malformed. */
 export function ownOf({ tags }: Pick<Instance, 'tags'>): Own | undefined {
   return tags[OWN_TAG] === undefined ? undefined : parsed(tags).own;
+}
+
+/** The checks that members run for a registration, as `KeptCaller.checks`. */
+export function delegatedChecks({ probes }: Own): string | undefined {
+  return probes && JSON.stringify(probes);
 }
 
 /** The name in a Consul tag such as "version=2". */

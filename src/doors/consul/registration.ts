@@ -65,15 +65,8 @@ export interface Registration {
   readonly ttlMs?: number;
 }
 
-interface Sender {
-  /** The address that it was sent from. */
-  readonly from: string;
-  /** Undefined: nobody in particular. */
-  readonly by: string | undefined;
-}
-
-/** `reach`: where members may look after services. */
-export function registrationIn(said: Said, { from, by }: Sender, reach: Reach): Registration {
+/** `from`: the source address of the request. `reach`: where members may run checks. */
+export function registrationIn(said: Said, from: string, reach: Reach): Registration {
   const name = textIn(said, 'Name');
   const id = textIn(said, 'ID') || name;
   const port = Number(said.get('port') ?? 0);
@@ -85,10 +78,7 @@ export function registrationIn(said: Said, { from, by }: Sender, reach: Reach): 
   const checks = checksIn(said, reach);
   const { weight } = weightIn(said);
   const { isPassing = true, ...kept }: Partial<Checks> = checks ?? {};
-  const own: Own = {
-    ...{ id, from, tags, meta: Object.keys(meta), ...kept },
-    ...(kept.probes && by !== undefined && { by }),
-  };
+  const own: Own = { id, from, tags, meta: Object.keys(meta), ...kept };
   return {
     ...{ service: name, id: rollId(id, from), port, zone: meta.zone ?? '' },
     address: textIn(said, 'Address'),

@@ -118,7 +118,7 @@ export function renew(asked: Asked, { kept }: Backing): Promise<Answer> {
   return unlessGone(async () => {
     const instance = await kept.renew(placeOf(asked), callerOf(asked));
     const dirtyAt = Number(asked.query.get('lastDirtyTimestamp') ?? 0);
-    return { status: instance !== undefined && isOutdated(instance, dirtyAt) ? 404 : 200 };
+    return { status: isOutdated(instance, dirtyAt) ? 404 : 200 };
   });
 }
 

@@ -160,6 +160,18 @@ const QUERIES: { readonly [Type in Query['type']]: Row<Of<Type>> } = {
       return weights === undefined ? answer : { ...answer, weights };
     },
   },
+  ttlClaim: {
+    place: withService,
+    need: () => 'anyRole',
+    answer: (tree, { service, id }) => {
+      const path = instancePath(service, id);
+      const session = tree.ttlSessionAt(path);
+      if (session === undefined) return { type: 'ttlClaim', claim: undefined };
+      const formerAddresses = tree.departures(service, id).map(({ address }) => address);
+      const node = atShownPath(tree.get(path)!);
+      return { type: 'ttlClaim', claim: { node, session, formerAddresses } };
+    },
+  },
   services: {
     ...OF_ALL_SERVICES,
     answer: listServices,

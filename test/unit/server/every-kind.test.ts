@@ -91,6 +91,7 @@ const COMMANDS: Examples<CommandBody, 'kind'> = {
 };
 
 const QUERIES: Examples<Query, 'type'> = {
+  ttlClaim: { type: 'ttlClaim', ...OF },
   previewRegister: { type: 'previewRegister', body: register('web', 'a'), time: 0 },
   get: { type: 'get', path: '/config' },
   stat: { type: 'stat', path: '/config' },

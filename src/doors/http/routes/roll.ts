@@ -101,14 +101,16 @@ export async function keepInstance(c: Request, { kept }: Parts, query: Said): Pr
   return sendJson(c, toJson('KeepResponse', { ...rest, instance: instanceMessage(instance) }));
 }
 
-/** His own; whoever gives a reason takes off that of anybody, as an operator. */
+/** Deregisters the caller's own instance, or with a reason any instance, as an operator. */
 export async function removeInstance(c: Request, parts: Parts, query: Said): Promise<Response> {
-  const { reason, who = actorOf(c, parts) } = query;
+  const { reason, who = actorOf(c, parts), address = '', port = 0 } = query;
   if (reason === undefined) {
-    const { service = '', id = '' } = c.req.param();
-    const revision = await parts.kept.leave({ service, id }, callerOf(c));
+    const target = fromJson('LeaveRequest', { ...c.req.param(), address, port });
+    const revision = await parts.kept.leave(target, callerOf(c));
     return sendJson(c, toJson('LeaveResponse', { revision }));
   }
+  if (address !== '' || port !== 0)
+    throw invalid('reason deregisters any holder of the id: leave out address and port, or reason');
   const message = fromJson('DeregisterRequest', { ...c.req.param(), reason, who });
   const answer = await talk(c, parts, (talking) => talking.run(CATALOG.Deregister, message));
   return sendJson(c, toJson('DeregisterResponse', answer));

@@ -132,7 +132,11 @@ const SERVICES: readonly Route[] = [
   {
     ...{ verb: 'DELETE', path: '/services/{service}/instances/{id}', response: 'LeaveResponse' },
     summary: 'deregisters your own server, or with ?reason= any server',
-    parameters: WHY,
+    parameters: {
+      ...WHY,
+      address: text('only if the instance is registered with this address'),
+      port: whole('only if the instance is registered with this port'),
+    },
     answer: removeInstance,
   },
   operation(

@@ -1,0 +1,70 @@
+/**
+ * Decides who holds a TTL registration: an identity together with the registered address and port.
+ * Each holder has a session of its own, whose name is derived from these, so any member can find it
+ * and no request of another holder passes through it.
+ *
+ * A name consists of a fixed prefix, a hash of the holder, and a hash of the health checks that the
+ * holder has delegated to the members.
+ */
+import { createHash } from 'node:crypto';
+import type { TtlClaim } from '../server/query.js';
+import type { Instance, InstanceSpec } from '../types/instance.js';
+import { TTL_SESSION_PREFIX_BYTES } from '../types/session.js';
+import { shownBy } from '../types/shares.js';
+
+const HOLDER_BYTES = 16;
+const CHECKS_BYTES = 8;
+const CHECKS_OFFSET = TTL_SESSION_PREFIX_BYTES + HOLDER_BYTES;
+
+export interface Holder extends Pick<InstanceSpec, 'service' | 'id' | 'address' | 'port'> {
+  readonly namespace: string;
+  readonly identities: readonly string[];
+}
+
+export interface TtlRegistration extends TtlClaim {
+  readonly instance: Instance;
+}
+
+/** The registration that a request refers to. Not every protocol can state address and port. */
+export type Target = Pick<InstanceSpec, 'service' | 'id'> &
+  Partial<Pick<InstanceSpec, 'address' | 'port'>>;
+
+/** The source address is not part of the name, because it may change between two requests. */
+export function sessionName(holder: Holder, checks = ''): Uint8Array {
+  const { identities, namespace, service, id, address, port } = holder;
+  const key = JSON.stringify([shownBy(identities) ?? '', namespace, service, id, address, port]);
+  const name = new Uint8Array(CHECKS_OFFSET + CHECKS_BYTES).fill(0xff);
+  name.set(hash(key, HOLDER_BYTES), TTL_SESSION_PREFIX_BYTES);
+  name.set(hash(checks, CHECKS_BYTES), CHECKS_OFFSET);
+  return name;
+}
+
+export function isSessionOf(name: Uint8Array, holder: Holder): boolean {
+  const expected = sessionName(holder).subarray(0, CHECKS_OFFSET);
+  return Buffer.compare(name.subarray(0, CHECKS_OFFSET), expected) === 0;
+}
+
+/** Whether the holder itself registered these checks, and not another writer of its node. */
+export function hasDelegated(name: Uint8Array, checks: string): boolean {
+  return Buffer.compare(name.subarray(CHECKS_OFFSET), hash(checks, CHECKS_BYTES)) === 0;
+}
+
+/**
+ * Whether a request with the holder's identity comes from another server. Without a stated address
+ * only a source address that belongs to a former holder, and not to the current one, shows that: an
+ * unknown source address may be the holder's new one.
+ */
+export function isFromOtherServer(
+  { address, port }: Target,
+  source: string,
+  { instance, session, formerAddresses }: TtlRegistration,
+): boolean {
+  if (port && port !== instance.port) return true;
+  if (address) return address !== instance.address;
+  const isHolders = source === instance.address || session.identities.includes(`ip:${source}`);
+  return !isHolders && formerAddresses.includes(source);
+}
+
+function hash(text: string, bytes: number): Uint8Array {
+  return createHash('sha256').update(text).digest().subarray(0, bytes);
+}
