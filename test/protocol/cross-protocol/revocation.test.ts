@@ -1,0 +1,268 @@
+/** How soon instances leave after their registrant has lost access, for every way to register. */
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { Metadata } from '@grpc/grpc-js';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Mirror } from '../../../src/cli/mirror/mirror.js';
+import type { Source } from '../../../src/cli/mirror/source.js';
+import { createProgram } from '../../../src/cli/program.js';
+import type { Client } from '../../../src/client/index.js';
+import { wholeSpec } from '../../../src/roll/spec.js';
+import { services } from '../../../src/rpc/definitions.js';
+import { connect } from '../../support/client.js';
+import { type Listeners, send, startMembers } from '../../support/doors/all-protocols.js';
+import { serve } from '../../support/doors/consul/checks.js';
+import { callOn } from '../../support/doors/grpc/harness.js';
+import { auth, create, Talk } from '../../support/doors/zookeeper/talk.js';
+
+const { Catalog } = services;
+const GOAL_MS = 5_000;
+/** Far above the goal, so that no instance leaves by a timeout. */
+const TTL_MS = 600_000;
+const service = 'web';
+const WEB = { service, id: 'a', address: '10.0.0.1', port: 80 };
+const ZOOKEEPER_USER = `digest:web:${createHash('sha1').update('web:secret').digest('base64')}`;
+const EPHEMERAL = 1;
+const FORCED = { acceptLosses: true };
+
+async function setUp(roles = ['registrar']) {
+  const cluster = await startMembers(1);
+  const at = cluster.at[0]!;
+  await using founder = connect(at.grpc);
+  const admin = clientOf(at, await founder.admin.access.createToken('ann', { roles: ['admin'] }));
+  const { access } = admin.admin;
+  await access.setRole('registrar', ['register web', 'read /services']);
+  const token = await access.createToken('web', { roles });
+  await access.setRoles(ZOOKEEPER_USER, roles);
+  await access.setMode('enforce', { ...FORCED, acceptStrangersAsMembers: true });
+  const instances = async () => (await admin.instances(service)).instances;
+  const untilUp = () => cluster.advanceUntil(async () => (await instances())[0]?.state === 'UP');
+  const untilGone = () => cluster.advanceUntil(async () => (await instances()).length === 0);
+  return { ...cluster, at, admin, access, token, instances, untilUp, untilGone };
+}
+
+type Context = Awaited<ReturnType<typeof setUp>>;
+type Register = (context: Context) => Promise<unknown>;
+
+function clientOf(at: Listeners, token: string): Client {
+  const client = connect(at.grpc, { token });
+  onTestFinished(() => client.close());
+  return client;
+}
+
+const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
+
+function rest({ at, token }: Context, fields: object = {}) {
+  const body = { ...WEB, ttlMs: TTL_MS, ...fields };
+  const url = `${at.http}/api/v1/services/web/instances/a`;
+  return send(url, { method: 'PUT', headers: bearer(token), body });
+}
+
+function consul({ at, token }: Context, Check?: object) {
+  const headers = { 'x-consul-token': token };
+  const body = { Name: service, Port: 80, Check };
+  return send(`${at.consul}/v1/agent/service/register`, { method: 'PUT', headers, body });
+}
+
+/** The check starts as critical, so the member has written the instance once it is UP. */
+function consulChecked(kind: 'HTTP' | 'TCP'): Register {
+  return async (context) => {
+    const { port } = await serve((_, response) => response.end());
+    const target = `${kind === 'HTTP' ? 'http://' : ''}127.0.0.1:${port}`;
+    await consul(context, { [kind]: target, Interval: '60s' });
+  };
+}
+
+async function listedSuspect(context: Context): Promise<void> {
+  await context.admin.admin.setService(service, { minimumHealthy: 50 });
+  await rest(context, { ttlMs: 2_000 });
+  await context.advanceUntil(async () => (await context.instances())[0]?.suspect === true);
+}
+
+async function probeSuspect(context: Context): Promise<void> {
+  await context.admin.admin.setService(service, { minimumHealthy: 50 });
+  let isResponding = true;
+  const { port } = await serve((_, response) => isResponding && response.end());
+  await consul(context, { HTTP: `http://127.0.0.1:${port}`, Interval: '1s', Timeout: '300ms' });
+  await context.untilUp();
+  isResponding = false;
+  await context.advanceUntil(async () => (await context.instances())[0]?.suspect === true);
+}
+
+function muteOutput(): void {
+  for (const stream of [process.stdout, process.stderr]) {
+    const spy = vi.spyOn(stream, 'write').mockImplementation((_, ...rest) => {
+      for (const callback of rest) if (typeof callback === 'function') callback();
+      return true;
+    });
+    onTestFinished(() => spy.mockRestore());
+  }
+}
+
+async function commandLine({ at, token }: Context): Promise<void> {
+  const { port } = await serve((_, response) => response.end());
+  muteOutput();
+  vi.stubEnv('ROLLCALL_TOKEN', token);
+  const others = process.listeners('SIGTERM');
+  const words = `register web --port ${port} --address 127.0.0.1 --endpoints ${at.grpc}`.split(' ');
+  const ended = (await createProgram(words)).parseAsync(words, { from: 'user' }).catch(() => {});
+  onTestFinished(async () => {
+    for (const stop of process.listeners('SIGTERM')) if (!others.includes(stop)) stop('SIGTERM');
+    await ended;
+    vi.unstubAllEnvs();
+  });
+}
+
+async function hold({ at, token }: Context): Promise<void> {
+  const { path, requestSerialize, responseDeserialize } = Catalog.Hold;
+  const metadata = Metadata.fromHttp2Headers(bearer(token));
+  const call = at.channel.makeServerStreamRequest(
+    path,
+    requestSerialize,
+    responseDeserialize,
+    WEB,
+    metadata,
+  );
+  await once(call, 'data');
+  call.on('error', () => {});
+}
+
+async function mirror({ at, token }: Context): Promise<void> {
+  muteOutput();
+  const instances = [wholeSpec({ ...WEB, registeredAt: 1 })];
+  const source: Source = {
+    name: 'other',
+    graceMs: 0,
+    async *follow(signal) {
+      yield () => ({ instances, unusable: [] });
+      await once(signal, 'abort');
+    },
+  };
+  const stop = new AbortController();
+  const ended = new Mirror(clientOf(at, token), source, 'other').run(stop.signal).catch(() => {});
+  onTestFinished(() => {
+    stop.abort();
+    return ended;
+  });
+}
+
+async function zookeeper({ at }: Context): Promise<void> {
+  const talk = await Talk.begin(at.zookeeper);
+  onTestFinished(() => talk.close());
+  await talk.do(...auth('digest', 'web:secret'));
+  for (const path of ['/services', '/services/web']) await talk.do(...create(path));
+  await talk.do(...create('/services/web/a', JSON.stringify(WEB), EPHEMERAL));
+}
+
+const WITHOUT_CONNECTION: Readonly<Record<string, Register>> = {
+  Keep: ({ at, token }) =>
+    callOn(at.channel, Catalog.Keep, { ...WEB, ttlMs: TTL_MS }, bearer(token)),
+  REST: (context) => rest(context),
+  Eureka: ({ at, token }) => {
+    const body = { instance: { instanceId: 'a', ipAddr: WEB.address, port: 80 } };
+    return send(`${at.eureka}/eureka/apps/WEB`, { method: 'POST', headers: bearer(token), body });
+  },
+  'Consul TTL check': (context) => consul(context, { TTL: '10m', Status: 'passing' }),
+  'Consul HTTP check': consulChecked('HTTP'),
+  'Consul TCP check': consulChecked('TCP'),
+  'listed suspect': listedSuspect,
+  'listed suspect of an HTTP check': probeSuspect,
+};
+
+const WITH_TOKEN: Readonly<Record<string, Register>> = {
+  SDK: ({ at, token }) => clientOf(at, token).register(service, { address: WEB.address, port: 80 }),
+  'rollcall register': commandLine,
+  Hold: hold,
+  mirror,
+  ...WITHOUT_CONNECTION,
+};
+
+async function expectGone(context: Context): Promise<void> {
+  const ms = await context.untilGone();
+  expect(ms).toBeLessThanOrEqual(GOAL_MS);
+  await context.time.advance(GOAL_MS);
+  expect(await context.instances()).toEqual([]);
+}
+
+test.each(Object.entries(WITH_TOKEN))(
+  '%s: the instance leaves when its token is revoked',
+  async (_, register) => {
+    const context = await setUp();
+    await register(context);
+    await context.untilUp();
+    await context.access.remove('token', 'web', FORCED);
+    await expectGone(context);
+  },
+);
+
+test('ZooKeeper: the instance leaves when its user is revoked', async () => {
+  const context = await setUp();
+  await zookeeper(context);
+  await context.untilUp();
+  await context.access.remove('holder', ZOOKEEPER_USER, FORCED);
+  await expectGone(context);
+});
+
+describe.each(Object.entries(WITHOUT_CONNECTION))('%s: the instance leaves', (_, register) => {
+  test('when its token loses the role', async () => {
+    const context = await setUp();
+    await register(context);
+    await context.untilUp();
+    await context.access.setRoles('token:web', ['caller'], FORCED);
+    await expectGone(context);
+  });
+
+  test('when its token expires, and not before', async () => {
+    const context = await setUp();
+    const { time, access } = context;
+    await register(context);
+    await context.untilUp();
+    const endsAt = time.wallMs() + 10_000;
+    await access.createToken('web', { roles: ['registrar'], ttlMs: endsAt - Date.now() });
+    await time.advance(5_000);
+    expect(await context.instances()).toHaveLength(1);
+    await time.advance(endsAt - time.wallMs());
+    await expectGone(context);
+  });
+});
+
+test('a checked instance leaves with its token even if all token names have the role', async () => {
+  const context = await setUp();
+  await context.access.setRoles('token:*', ['registrar']);
+  await consulChecked('HTTP')(context);
+  await context.untilUp();
+  await context.access.remove('token', 'web', FORCED);
+  await expectGone(context);
+});
+
+test.each<[string, Register]>([
+  [
+    'Register',
+    ({ at, token }) =>
+      callOn(at.channel, Catalog.Register, { ...WEB, static: true }, bearer(token)),
+  ],
+  ['Consul without a check', (context) => consul(context)],
+])('%s: a static instance outlives its token', async (_, register) => {
+  const context = await setUp(['operator']);
+  await register(context);
+  await context.access.remove('token', 'web', FORCED);
+  await context.time.advance(2 * GOAL_MS);
+  expect(await context.instances()).toMatchObject([{ state: 'UP' }]);
+});
+
+test('a check forged into the tag of another holder neither changes nor renews its instance', async () => {
+  const context = await setUp();
+  const { admin, instances, time } = context;
+  let probes = 0;
+  const { port } = await serve((_, response) => response.end(String(++probes)));
+  await rest(context, { state: 'DOWN', ttlMs: 30_000 });
+  const path = '/services/web/a';
+  const check = { http: `http://127.0.0.1:${port}`, everyMs: 1_000, withinMs: 1_000 };
+  const tag = { id: 'a', from: '127.0.0.1', tags: [], meta: [], by: 'token:web', probes: [check] };
+  const data = JSON.parse(Buffer.from((await admin.get(path))!.data).toString());
+  await admin.set(path, JSON.stringify({ ...data, tags: { consul: JSON.stringify(tag) } }));
+  await context.advanceUntil(() => probes >= 3);
+  expect(await instances()).toMatchObject([{ state: 'DOWN' }]);
+  await time.advance(31_000);
+  expect(await instances()).toEqual([]);
+});
