@@ -13,6 +13,7 @@ import type {
 import { asSessionId } from '../../types/ids.js';
 import type { Done, Outcome, Refused, Removed, SessionAttached } from '../../types/outcome.js';
 import { comparePaths } from '../../types/path.js';
+import { TOKEN_EXPIRED } from '../../types/record.js';
 import { holderOf } from '../../types/shares.js';
 import type { NodeRecord } from '../nodes.js';
 import { lostBy } from '../rights-lost.js';
@@ -104,8 +105,12 @@ export function applyRevoke(body: RevokeSession, work: Work): Removed | Refused 
 export function applyReview({ session: id }: ReviewSession, work: Work): Done {
   const session = work.state.sessions.get(id);
   if (session === undefined) return DONE;
-  const { isSession, nodes } = lostBy(session, work.state.rights, work.time);
-  work.hand = { who: '', why: `${session.identities.at(-1)} may no longer register it` };
+  const { rights } = work.state;
+  const { isSession, nodes } = lostBy(session, rights, work.time);
+  const why = rights.hasExpiredToken(session.identities, work.time)
+    ? TOKEN_EXPIRED
+    : `${session.identities.at(-1)} may no longer register it`;
+  work.hand = { who: '', why };
   if (isSession) endSession(session, 'denied', work);
   else for (const node of inOrder(nodes)) work.delete(node, 'denied');
   return DONE;

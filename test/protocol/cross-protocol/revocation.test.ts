@@ -9,6 +9,7 @@ import { createProgram } from '../../../src/cli/program.js';
 import type { Client } from '../../../src/client/index.js';
 import { wholeSpec } from '../../../src/roll/spec.js';
 import { services } from '../../../src/rpc/definitions.js';
+import { TOKEN_EXPIRED } from '../../../src/types/record.js';
 import { connect } from '../../support/client.js';
 import { type Listeners, send, startMembers } from '../../support/doors/all-protocols.js';
 import { serve } from '../../support/doors/consul/checks.js';
@@ -223,6 +224,8 @@ describe.each(Object.entries(WITHOUT_CONNECTION))('%s: the instance leaves', (_,
     expect(await context.instances()).toHaveLength(1);
     await time.advance(endsAt - time.wallMs());
     await expectGone(context);
+    const departures = await context.admin.admin.departures(service);
+    expect(departures.at(-1)).toMatchObject({ why: TOKEN_EXPIRED });
   });
 });
 
