@@ -23,7 +23,7 @@ import {
 } from './fields.js';
 import { parseGrant } from './grant.js';
 import { issuerProblem } from './issuer.js';
-import { layout, layouts, listOf, maybe } from './layout.js';
+import { layout, layouts, listOf } from './layout.js';
 
 /** With a password, as ZooKeeper writes it: in Base64. */
 const USER = /^digest:[^:]+:[A-Za-z0-9+/]+=*$/;
@@ -31,14 +31,38 @@ const HASH = /^[0-9a-f]{64}$/;
 
 const ANY_TEXT = text(Number.MAX_SAFE_INTEGER);
 const TEXTS = listOf(ANY_TEXT);
-const PROOF = { hash: ANY_TEXT, endsAt: COUNT };
+const SECRET = layout<Pick<TokenRule, 'hash' | 'endsAt'>>({ hash: ANY_TEXT, endsAt: COUNT });
+const HAS_FORMER = 1;
+const HAS_TTL = 2;
+
+/** One byte says which optional fields follow, so a token without a TTL keeps its earlier bytes. */
+const TOKEN: Field<TokenRule> = {
+  write: (writer, token) => {
+    const { roles, former, ttlMs } = token;
+    TEXTS.write(writer, roles);
+    SECRET.write(writer, token);
+    writer.u8((former === undefined ? 0 : HAS_FORMER) | (ttlMs === undefined ? 0 : HAS_TTL));
+    if (former !== undefined) SECRET.write(writer, former);
+    if (ttlMs !== undefined) COUNT.write(writer, ttlMs);
+  },
+  read: (reader) => {
+    const token = { kind: 'token', roles: TEXTS.read(reader), ...SECRET.read(reader) } as const;
+    const flags = reader.u8();
+    if (flags > (HAS_FORMER | HAS_TTL)) reader.fail('unknown fields of a token');
+    return {
+      ...token,
+      ...((flags & HAS_FORMER) !== 0 && { former: SECRET.read(reader) }),
+      ...((flags & HAS_TTL) !== 0 && { ttlMs: COUNT.read(reader) }),
+    };
+  },
+};
 
 export const RULE: Field<Rule> = {
   ...layouts<'kind', Rule>('kind', {
     mode: { mode: oneOf(...ACCESS_MODES) },
     role: { grants: TEXTS },
     holder: { roles: TEXTS },
-    token: { roles: TEXTS, ...PROOF, former: maybe(layout(PROOF)), ttlMs: maybe(COUNT) },
+    token: TOKEN,
     issuer: { issuer: ANY_TEXT, audience: ANY_TEXT, keys: text(JWKS_BYTES_MAX) },
   }),
   problem: ruleProblem,

@@ -234,6 +234,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     name: 'web',
     rule: { ...TOKEN, former: { hash: 'cd'.repeat(32), endsAt: TIME } },
   },
+  'a token with a TTL': { table: 'rule', name: 'web', rule: { ...TOKEN, ttlMs: 86_400_000 } },
   'a token of a namespace': { table: 'rule', name: `${STAGING}/ci`, rule: TOKEN },
   'an issuer': { table: 'rule', name: 'k8s', rule: ISSUER },
   'a value that a node had': {
