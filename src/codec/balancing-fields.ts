@@ -30,6 +30,10 @@ const SUSPECT_TIMEOUT_SPAN: Span = [SUSPECT_TIMEOUT_MS_DEFAULT, 0, SUSPECT_TIMEO
 /** The new version, its share of the users, and who is in it first (`roll/split.ts`): all three, or none. */
 export const SPLIT = ['split.tag', 'split.weight', 'split.seed'] as const;
 
+/** Requests, failures, client errors, and the median in microseconds. */
+const SUMMARY = '\\d{1,15}(/\\d{1,15}){3}';
+const LIMIT = /^(off|\d{1,3}(\.\d\d?)?)$/;
+
 /** Where a rollout stands, as it writes it itself (`roll/rollout.ts`). */
 const ROLLOUT_FIELDS = {
   'rollout.split': /./s,
@@ -37,7 +41,11 @@ const ROLLOUT_FIELDS = {
   'rollout.steps': /^\d{1,3}(\.\d\d?)?(,\d{1,3}(\.\d\d?)?)*$/,
   'rollout.everyMs': /^\d{1,15}$/,
   'rollout.since': /^\d{1,15}$/,
-  'rollout.usual': /^\d{1,15}\/\d{1,15}$/,
+  'rollout.usual': new RegExp(`^\\d{1,15} ${SUMMARY}( \\d{1,10}:${SUMMARY})*$`),
+  'rollout.latencyRatio': LIMIT,
+  'rollout.latencyIncreaseMs': /^\d{1,15}$/,
+  'rollout.clientErrorPoints': LIMIT,
+  'rollout.verify': /^(on|off)$/,
   'rollout.why': /^/,
 };
 export const ROLLOUT: readonly string[] = Object.keys(ROLLOUT_FIELDS);

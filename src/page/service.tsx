@@ -45,6 +45,11 @@ export function ServicePage({ name }: { readonly name: string }) {
             Rollout: {view.rollout.text}, <Since at={view.rollout.since} />
           </p>
         )}
+        {view.rollout?.details.map((line) => (
+          <p key={line} class="faint">
+            {line}
+          </p>
+        ))}
       </div>
       {(service.calls || view.callsSilent.length > 0) && (
         <section class="card">

@@ -1,45 +1,65 @@
 /**
- * How a new version of a service gets its users, step by step, and what follows from how it fares. Where a rollout stands is written among
- * the service's settings, with the split that it sets, so whoever reads them can go on from there. A split that somebody else has set
- * since ends it. Pure. Invariant: a share grows only after the version has done well in enough answers under the share before.
+ * The state machine of a rollout: its steps, and the next write that follows from a verdict. The
+ * state is stored in the service's settings with the split that it sets, so any leader can continue
+ * from there. A split that is set by hand ends it. Pure. Invariant: a share grows only after enough
+ * good responses under the previous share or, where no caller reports, a successful verification.
  */
-import { fieldProblem, ROLLOUT } from '../codec/balancing-fields.js';
-import type { CallCounts } from '../types/calls.js';
-import type { Rollout, RolloutState } from '../types/rollout.js';
+import { fieldProblem, OFF, ON, ROLLOUT } from '../codec/balancing-fields.js';
+import type { SplitReport } from '../types/calls.js';
+import type { CallSummary, Rollout, RolloutState } from '../types/rollout.js';
 import type { ServiceSettings } from '../types/settings.js';
+import {
+  ANSWERS_MIN,
+  decodeBaseline,
+  encodeBaseline,
+  totalsOf,
+  updateBaseline,
+} from './rollout-baseline.js';
+import { type Evaluation, judge, type Metric } from './rollout-verdict.js';
 import { fieldsOf, splitOf, stageOf } from './split.js';
 
 export function rolloutOf(settings: Pick<ServiceSettings, 'fields'>): Rollout | undefined {
   const split = splitOf(settings);
-  const texts = ROLLOUT.map((name) => settings.fields[name] ?? '');
-  const isWhole = ROLLOUT.every((name, i) => fieldProblem(name, texts[i]!) === undefined);
-  const [stage, state, steps, every, since, usual, why] = texts as string[];
-  if (split === undefined || !isWhole || stage !== stageOf(split)) return undefined;
-  const [failures, requests] = usual!.split('/').map(Number);
+  const isWhole = ROLLOUT.every(
+    (name) => fieldProblem(name, settings.fields[name] ?? '') === undefined,
+  );
+  const field = (name: string): string => settings.fields[`rollout.${name}`] ?? '';
+  const limit = (name: string) => (field(name) === OFF ? OFF : Number(field(name)));
+  if (split === undefined || !isWhole || field('split') !== stageOf(split)) return undefined;
   return {
     split,
-    state: state as RolloutState,
-    steps: steps!.split(',').map(Number),
-    everyMs: Number(every),
-    since: Number(since),
-    usual: { requests: requests!, failures: failures! },
-    why: why!,
+    state: field('state') as RolloutState,
+    steps: field('steps').split(',').map(Number),
+    everyMs: Number(field('everyMs')),
+    since: Number(field('since')),
+    usual: decodeBaseline(field('usual')),
+    limits: {
+      latencyRatio: limit('latencyRatio'),
+      latencyIncreaseMs: Number(field('latencyIncreaseMs')),
+      clientErrorPoints: limit('clientErrorPoints'),
+    },
+    requiresVerify: field('verify') === ON,
+    why: field('why'),
   };
 }
 
-/** Its split among them. */
+/** Returns the fields that store a rollout, including those of its split. */
 export function rolloutFields(rollout: Rollout): Record<string, string> {
-  const { split, state, steps, everyMs, since, usual, why } = rollout;
-  const texts = [
-    stageOf(split),
-    state,
-    steps.join(','),
-    String(everyMs),
-    String(since),
-    `${usual.failures}/${usual.requests}`,
-    why,
-  ];
-  return { ...fieldsOf(split), ...Object.fromEntries(ROLLOUT.map((name, i) => [name, texts[i]!])) };
+  const { split, limits } = rollout;
+  return {
+    ...fieldsOf(split),
+    'rollout.split': stageOf(split),
+    'rollout.state': rollout.state,
+    'rollout.steps': rollout.steps.join(','),
+    'rollout.everyMs': String(rollout.everyMs),
+    'rollout.since': String(rollout.since),
+    'rollout.usual': encodeBaseline(rollout.usual),
+    'rollout.latencyRatio': String(limits.latencyRatio),
+    'rollout.latencyIncreaseMs': String(limits.latencyIncreaseMs),
+    'rollout.clientErrorPoints': String(limits.clientErrorPoints),
+    'rollout.verify': rollout.requiresVerify ? ON : OFF,
+    'rollout.why': rollout.why,
+  };
 }
 
 export function isOver({ state }: Rollout): boolean {
@@ -50,123 +70,116 @@ export function returned(rollout: Rollout, why: string, now: number): Rollout {
   return { ...rollout, split: { ...rollout.split, weight: 0 }, state: 'returned', since: now, why };
 }
 
-export type SideCounts = Readonly<Record<'old' | 'new', CallCounts>>;
+/** The result of the `--verify` command for one step. */
+export type Verification = 'passed' | { readonly failure: string };
 
-interface Seen {
-  /** Under the present share. */
-  readonly reports: readonly SideCounts[];
-  /** For how long it has been in force. */
+interface Step {
+  /** The reports under the current share. */
+  readonly reports: readonly SplitReport[];
+  /** How long the current share has been in force. */
   readonly forMs: number;
-  readonly now: number;
 }
 
-/** What is to be written; undefined: it stays where it is. */
-export function nextOf(rollout: Rollout, { reports, forMs, now }: Seen): Rollout | undefined {
-  const { split, state, steps, everyMs } = rollout;
-  const { verdict, ...sides } = judge(reports, rollout.usual);
-  if (verdict === 'ill') return returned(rollout, complaintOf(sides), now);
-  if (verdict === 'unknown' || state !== 'running' || forMs < everyMs) return undefined;
+interface Seen extends Step {
+  readonly now: number;
+  /** Undefined until the command has finished for this step. */
+  readonly verification?: Verification | undefined;
+}
+
+/** Returns the state to write, or undefined if the rollout stays where it is. */
+export function nextOf(rollout: Rollout, seen: Seen): Rollout | undefined {
+  const { split, state, steps, everyMs, requiresVerify } = rollout;
+  const { reports, forMs, now, verification } = seen;
+  const evaluation = judge(reports, rollout, forMs);
+  if (evaluation.verdict === 'failing')
+    return returned(rollout, describeRollback(rollout, evaluation, reports), now);
+  if (typeof verification === 'object') return returned(rollout, verification.failure, now);
+  if (state !== 'running' || forMs < everyMs || !reportsAllow(rollout, evaluation))
+    return undefined;
+  if (requiresVerify && verification !== 'passed') return undefined;
   const weight = steps.find((step) => step > split.weight);
   if (weight === undefined) return { ...rollout, state: 'done', since: now };
-  const { old } = fairOf(reports);
-  const usual = old.requests >= ANSWERS_MIN ? old : rollout.usual;
+  const usual = updateBaseline(rollout.usual, reports, evaluation.identities);
   return { ...rollout, split: { ...split, weight }, since: now, usual };
 }
 
-function complaintOf(sides: SideCounts): string {
-  return `it failed ${describeFared(sides.new)}, the old version ${describeFared(sides.old)}`;
+function reportsAllow({ requiresVerify }: Rollout, { verdict, identities }: Evaluation): boolean {
+  return verdict === 'healthy' || (requiresVerify && identities === 0);
 }
 
-/** "12 of 240 calls (5 %)". */
-export function describeFared({ requests, failures }: CallCounts): string {
-  const share =
-    failures === 0 ? '' : ` (${Number(((100 * failures) / requests).toPrecision(2))} %)`;
-  return `${failures} of ${requests} calls${share}`;
+export interface StepStatus extends Evaluation {
+  readonly old: CallSummary;
+  readonly new: CallSummary;
+  /** What the promotion waits for, as sentences. */
+  readonly blockers: readonly string[];
 }
 
-export interface Judged extends SideCounts {
-  readonly verdict: 'well' | 'ill' | 'unknown';
+/** Evaluates the current step for display. Only the leader knows the result of `--verify`. */
+export function stepStatus(
+  rollout: Rollout,
+  { reports, forMs, hasInstances }: Step & { readonly hasInstances: boolean },
+): StepStatus {
+  const evaluation = judge(reports, rollout, forMs);
+  const blockers = reportsAllow(rollout, evaluation) ? [] : [describeReports(evaluation)];
+  if (!hasInstances) blockers.push('no instance of the new version is UP');
+  if (rollout.state === 'paused') blockers.push('the rollout is paused');
+  if (forMs < rollout.everyMs)
+    blockers.push(`the step lasts another ${Math.ceil((rollout.everyMs - forMs) / 1_000)} s`);
+  if (rollout.requiresVerify) blockers.push("the leader's --verify command must have succeeded");
+  return { ...evaluation, ...totalsOf(reports), blockers: isOver(rollout) ? [] : blockers };
 }
 
-/** Fewer say nothing of a version that fails one call in a hundred. */
-export const ANSWERS_MIN = 500;
-const FAILURES_MIN = 5;
-/**
- * Squared. A version is looked at every second, and each look may be wrong: with 4 a good one would be taken for ill in up to 20 of 5000
- * rollouts, with this in 3.
- */
-const DEVIATIONS = 4.5 ** 2;
-/** So much more often than the old one: less is nobody's reason to return, however certain it is. */
-const RATIO_MIN = 1.5;
-
-/**
- * Whether a new version of a service fails more often than the old one, by the word of their callers: well, ill, or not known yet.
- * Where more than two identities report, none counts for more than half of what decides. `usual`: how the old version fared before,
- * for when it has hardly any calls left.
- */
-export function judge(reports: readonly SideCounts[], usual: CallCounts): Judged {
-  const all = sumOf(reports);
-  const fair = fairOf(reports);
-  const isIll = (sides: SideCounts): boolean => isWorse(sides.new, known(sides.old, usual));
-  if (isIll(fair)) return { ...all, verdict: 'ill' };
-  // What one identity alone complains of returns no version, but holds it where it is.
-  const isWell = fair.new.requests >= ANSWERS_MIN && !isIll(all);
-  return { ...all, verdict: isWell ? 'well' : 'unknown' };
+/** The lines of `rollout status` and of the web UI. */
+export function describeStep(status: StepStatus): readonly string[] {
+  return [
+    `new version: ${describeResults(status.new)}`,
+    `old version: ${describeResults(status.old)}`,
+    ...status.blockers.map((blocker) => `promotion waits: ${blocker}`),
+  ];
 }
 
-/** All that callers have seen. */
-export function sumOf(reports: readonly SideCounts[]): SideCounts {
-  return sidesOf(reports, sum);
+function describeReports({ verdict, worse, identities, objecting, responses }: Evaluation): string {
+  const problem = `the new version ${describeWorse(worse)}`;
+  if (verdict === 'failing') return `${problem}, and must be rolled back`;
+  if (worse.length > 0) {
+    const source =
+      objecting === 0 ? 'all reports together' : `${objecting} of ${identities} identities`;
+    return `${problem} according to ${source}, which is not enough for a rollback yet`;
+  }
+  if (identities === 0)
+    return 'no caller has reported; callers need the SDK and the report permission';
+  return `${responses} of the required ${ANSWERS_MIN} responses of the new version have been counted`;
 }
 
-/** What counts of them. */
-export function fairOf(reports: readonly SideCounts[]): SideCounts {
-  return reports.length > 2 ? sidesOf(reports, capped) : sumOf(reports);
-}
-
-/** Of which nothing is known either, the old version has done well. */
-function known(old: CallCounts, usual: CallCounts): CallCounts {
-  if (old.requests >= ANSWERS_MIN) return old;
-  return { ...usual, requests: Math.max(usual.requests, ANSWERS_MIN) };
-}
-
-function isWorse(fresh: CallCounts, old: CallCounts): boolean {
-  if (fresh.failures < FAILURES_MIN) return false;
-  const isMore = fresh.failures * old.requests > RATIO_MIN * old.failures * fresh.requests;
-  return isMore && surprise(fresh, old) >= DEVIATIONS;
-}
-
-/**
- * How little two such counts go together if both fail equally often, as the square of standard deviations. By the ratio of likelihoods:
- * where few failures are expected, a difference divided by its deviation takes three bad calls in a row for a proof.
- */
-function surprise(a: CallCounts, b: CallCounts): number {
-  const total = a.requests + b.requests;
-  const failures = a.failures + b.failures;
-  const part = (seen: number, expected: number): number =>
-    seen === 0 ? 0 : 2 * seen * Math.log(seen / expected);
-  return [a, b].reduce((deviance, { requests, failures: failed }) => {
-    const share = requests / total;
-    const good = part(requests - failed, (total - failures) * share);
-    return deviance + part(failed, failures * share) + good;
-  }, 0);
-}
-
-type Add = (counts: readonly number[]) => number;
-
-function sidesOf(reports: readonly SideCounts[], add: Add): SideCounts {
-  const side = (which: keyof SideCounts): CallCounts => {
-    const requests = add(reports.map((report) => report[which].requests));
-    const failures = add(reports.map((report) => report[which].failures));
-    return { requests, failures: Math.min(failures, requests) };
-  };
-  return { old: side('old'), new: side('new') };
-}
-
-const sum: Add = (counts) => counts.reduce((total, count) => total + count, 0);
-
-/** The largest counts for no more than all others together. */
-const capped: Add = (counts) => {
-  const total = sum(counts);
-  return Math.min(total, 2 * (total - Math.max(...counts)));
+const WORSE: Readonly<Record<Metric, string>> = {
+  failures: 'fails more often',
+  clientErrors: 'returns more 4xx',
+  latency: 'is slower',
 };
+
+function describeWorse(worse: readonly Metric[]): string {
+  return worse.map((metric) => WORSE[metric]).join(' and ');
+}
+
+function describeRollback(
+  { usual }: Rollout,
+  { worse }: Evaluation,
+  reports: readonly SplitReport[],
+): string {
+  const totals = totalsOf(reports);
+  const old =
+    totals.old.requests >= Math.min(ANSWERS_MIN, usual.shared.requests)
+      ? `old version: ${describeResults(totals.old)}`
+      : `old version before this step: ${describeResults(usual.shared)}`;
+  return `it ${describeWorse(worse)}: ${describeResults(totals.new)}; ${old}`;
+}
+
+/** "12 of 240 calls failed (5 %), 0 % 4xx, median 3.2 ms". */
+function describeResults({ requests, failures, clientErrors, medianMs }: CallSummary): string {
+  if (requests === 0) return 'no calls';
+  const rounded = (value: number) =>
+    value < 10 ? Number(value.toPrecision(2)) : Math.round(value);
+  const percent = (count: number) => `${rounded((100 * count) / requests)} %`;
+  const failed = `${failures} of ${requests} calls failed (${percent(failures)})`;
+  return `${failed}, ${percent(clientErrors)} 4xx, median ${rounded(medianMs)} ms`;
+}

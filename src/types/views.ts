@@ -190,7 +190,12 @@ export interface ServiceView extends Framed {
   /** Its settings as JSON text, as `rollcall services show` has them. */
   readonly settings: string;
   /** Where its rollout stands, and since when. */
-  readonly rollout?: { readonly text: string; readonly since: number };
+  readonly rollout?: {
+    readonly text: string;
+    readonly since: number;
+    /** The results of both versions, and what blocks a promotion. Empty once it is over. */
+    readonly details: readonly string[];
+  };
 }
 
 export interface ValueVersion {

@@ -6,7 +6,7 @@ import type {
   ServiceCalls,
   SplitCalls,
 } from '../../client/index.js';
-import { sumOf } from '../../roll/rollout.js';
+import { totalsOf } from '../../roll/rollout-baseline.js';
 import { count, describeDuration } from '../../words/sizes.js';
 import type { Command, Flags } from '../context.js';
 import { hintService } from '../near/lookup.js';
@@ -85,7 +85,7 @@ export function noteDeniedReports(service: string, { deniedReports }: Calls): vo
 
 /** Under the present share alone: what was before says nothing of it. */
 function describeSplit(reports: readonly SplitCalls[]): string {
-  const all = sumOf(reports);
+  const all = totalsOf(reports);
   const [fresh, old] = (['new', 'old'] as const).map((side) => {
     return `${side} version ${count(all[side].requests, 'request')}, ${all[side].failures} failed`;
   });

@@ -1,22 +1,34 @@
 /** `rollcall rollout start web version=8`: a new version gets its users step by step, and none when it fails more often than the old one. */
 import { InvalidArgumentError, Option } from 'commander';
 import type { Client } from '../../client/index.js';
-import { fieldProblem, SHARE, SPLIT } from '../../codec/balancing-fields.js';
-import { describeFared, isOver, type Judged, judge } from '../../roll/rollout.js';
+import { fieldProblem, OFF, SHARE, SPLIT } from '../../codec/balancing-fields.js';
+import { describeStep, isOver, stepStatus } from '../../roll/rollout.js';
+import { DEFAULT_LIMITS, type Verdict } from '../../roll/rollout-verdict.js';
 import { stageOf } from '../../roll/split.js';
 import { systemTime } from '../../time/system.js';
+import { HOOK_MS_DEFAULT } from '../../types/client-limits.js';
 import { isRollcallError } from '../../types/errors.js';
 import type { Rollout } from '../../types/rollout.js';
 import { describeRollout } from '../../words/expected.js';
-import { describeTime } from '../../words/sizes.js';
+import { describeDuration, describeTime } from '../../words/sizes.js';
 import type { Command, Flags } from '../context.js';
 import { Failure } from '../errors.js';
 import { REASON } from '../operate.js';
 import { note, printLine, printObject, printText } from '../output.js';
-import { isDataFormat, parseName } from '../parse.js';
-import { alter, back, begin, conduct, known, rolloutLock, to } from '../rollout/act.js';
+import { isDataFormat, parseDurationOption, parseName } from '../parse.js';
+import {
+  alter,
+  back,
+  begin,
+  conduct,
+  known,
+  newInstances,
+  rolloutLock,
+  to,
+} from '../rollout/act.js';
+import { checkVerifyFlag, type Verify, verifyWith } from '../rollout/verify.js';
 import { requireSettings } from '../settings.js';
-import { untilSignal } from '../wrapped/signals.js';
+import { leaveInitToShell, untilSignal } from '../wrapped/signals.js';
 import { noteDeniedReports } from './calls.js';
 import { deniedIdentity, holderOf, lockFailure } from './lock.js';
 import { parseVersion } from './split.js';
@@ -25,9 +37,14 @@ const STEPS = '1,5,25,100';
 const EVERY_MS = 600_000;
 
 const HELP = `
-It goes on while callers say that the new version does well: after 500 answers at each step, never by the clock alone.
-When that version fails more often than the old one, nobody gets it any more, and the command ends with 1. It ends with
-0 after the last step.
+A step advances after --every, once callers have reported 500 responses of the new version and none of them sees it do
+worse than the old one. The version is rolled back, with exit code 1, if it fails more often, returns more 4xx, or has a
+median latency beyond both latency limits. The exit code is 0 after the last step.
+
+The --verify command runs through the shell once at each step, with ROLLCALL_SERVICE, ROLLCALL_VERSION (as version=8),
+ROLLCALL_WEIGHT (percent) and ROLLCALL_URLS (the new version's instances, separated by spaces). Its failure or timeout
+rolls back. Where no caller reports, its success advances the step after --every. The command is not stored, so
+\`rollcall rollout resume\` needs the flag again.
 
 Where it stands is written among the settings of the service. If this command ends early, the share stays as it is, and
 nobody takes a bad version back: \`rollcall rollout resume\` goes on from there, on any machine. Setting the split by hand
@@ -40,60 +57,26 @@ export function addRollout(program: Command): void {
       ['start web version=8', '1, 5, 25 and 100 % of the users, in 40 minutes at least'],
       ['undo web', 'all users get the old version again, at once'],
     ]);
-  add(group, 'start', 'begin, and lead it until the end')
-    .argument('<tag=value>', 'a tag that only the servers of the new version have', parseVersion)
-    .addOption(
-      new Option('--steps <percents>', 'how many of the users get it, step by step')
-        .argParser(parseSteps)
-        .default(parseSteps(STEPS), STEPS),
-    )
-    .duration('--every <duration>', 'stay at each step at least so long', EVERY_MS)
-    .clientAction(async (client, service: string, version: string, flags: StartFlags) => {
-      await checkMayLead(client, service);
-      await begin(client, service, { version, steps: flags.steps, everyMs: flags.every });
-      await follow(client, service, true);
-    })
-    .examples([
-      ['web version=8', '1, 5, 25 and 100 % of the users, in 40 minutes at least'],
-      ['web version=8 --steps 10,100 --every 1m', 'quicker'],
-    ])
-    .addHelpText('after', HELP);
+  addStart(group);
   add(group, 'status', 'show where it stands, and how both versions do')
     .output()
-    .quickAction(async (client, service: string, { output }: Flags) => {
-      const [settings, calls, who] = await Promise.all([
-        requireSettings(client, service),
-        client.calls(service),
-        holderOf(client, rolloutLock(service)),
-      ]);
-      noteDeniedReports(service, calls);
-      const rollout = known(service, settings);
-      const reports = calls.split === stageOf(rollout.split) ? calls.reports : [];
-      const judged = judge(reports, rollout.usual);
-      if (isDataFormat(output))
-        return printObject({ service, ...rollout, ...judged, leader: who ?? null }, output);
-      say(rollout);
-      if (isOver(rollout)) return;
-      const verdict = {
-        well: 'does well',
-        ill: 'fails too often',
-        unknown: 'is not known yet to do well or ill',
-      };
-      printLine(
-        `it ${verdict[judged.verdict]}: it failed ${describeFared(judged.new)}, the old version ${describeFared(judged.old)}`,
-      );
-      printText(who === undefined ? describeLeaderless(service, judged.verdict) : `led by ${who}`);
-    })
+    .quickAction(printStatus)
     .examples([['web', 'and `-o json` for scripts']]);
   add(group, 'pause', 'stay at this share; a version that fails is taken back all the same')
     .quickAction(async (client, service: string) => {
       say(await alter(client, service, to('paused'), 'rollout paused'));
     })
     .examples([['web', 'until `rollcall rollout resume web`']]);
-  add(group, 'resume', 'go on, and lead it until the end if nobody else does')
-    .clientAction(async (client, service: string) => {
-      await alter(client, service, to('running'), 'rollout goes on');
-      await follow(client, service, false);
+  addVerifyOptions(add(group, 'resume', 'go on, and lead it until the end if nobody else does'))
+    .clientAction(async (client, service: string, flags: VerifyFlags) => {
+      const verify = verifyOf(service, flags);
+      const resume = (rollout: Rollout): Rollout => {
+        const running = to('running')(rollout);
+        checkVerifyFlag(service, rollout, verify !== undefined);
+        return running;
+      };
+      await alter(client, service, resume, 'rollout goes on');
+      await follow(client, service, { isPatient: false, verify });
     })
     .examples([['web', 'also when the machine that led it is gone']]);
   add(group, 'undo', 'give all users the old version again, at once')
@@ -108,9 +91,129 @@ function add(group: Command, name: string, about: string): Command {
   return group.child(name, about).argument('<service>', 'name of the service', parseName);
 }
 
-interface StartFlags {
+interface VerifyFlags {
+  readonly verify?: string;
+  readonly verifyTimeout: number;
+}
+
+interface StartFlags extends VerifyFlags {
   readonly steps: readonly number[];
   readonly every: number;
+  readonly maxLatencyRatio: number | 'off';
+  readonly maxLatencyIncrease: number;
+  readonly max4xxIncrease: number | 'off';
+}
+
+function addStart(group: Command): void {
+  const { latencyRatio, latencyIncreaseMs, clientErrorPoints } = DEFAULT_LIMITS;
+  const start = add(group, 'start', 'begin, and lead it until the end')
+    .argument('<tag=value>', 'a tag that only the servers of the new version have', parseVersion)
+    .addOption(
+      new Option('--steps <percents>', 'how many of the users get it, step by step')
+        .argParser(parseSteps)
+        .default(parseSteps(STEPS), STEPS),
+    )
+    .duration('--every <duration>', 'stay at each step at least so long', EVERY_MS)
+    .option(
+      '--max-latency-ratio <factor>',
+      'roll back at this multiple of the old median latency; off ignores latency',
+      limitParser(1, 100),
+      latencyRatio,
+    )
+    .addOption(
+      new Option('--max-latency-increase <duration>', 'but only if the median is this much higher')
+        .argParser(parseDurationOption)
+        .default(latencyIncreaseMs, describeDuration(latencyIncreaseMs)),
+    )
+    .option(
+      '--max-4xx-increase <points>',
+      'roll back if the share of 4xx is this many points higher; off ignores 4xx',
+      limitParser(0, 100),
+      clientErrorPoints,
+    );
+  addVerifyOptions(start)
+    .clientAction(runStart)
+    .examples([
+      ['web version=8', '1, 5, 25 and 100 % of the users, in 40 minutes at least'],
+      ['web version=8 --steps 10,100 --every 1m', 'quicker'],
+      ['web version=8 --verify ./smoke-test.sh', 'also for callers without the SDK'],
+    ])
+    .addHelpText('after', HELP);
+}
+
+function addVerifyOptions(command: Command): Command {
+  return command
+    .option('--verify <command>', 'run this at each step; its failure rolls back', parseCommand)
+    .duration('--verify-timeout <duration>', 'fail a run that takes longer', HOOK_MS_DEFAULT)
+    .hook('preAction', () => {
+      if (command.getOptionValue('verify') !== undefined) leaveInitToShell();
+    });
+}
+
+function verifyOf(service: string, { verify, verifyTimeout }: VerifyFlags): Verify | undefined {
+  return verify === undefined ? undefined : verifyWith(service, verify, verifyTimeout);
+}
+
+async function runStart(
+  client: Client,
+  service: string,
+  version: string,
+  flags: StartFlags,
+): Promise<void> {
+  const verify = verifyOf(service, flags);
+  await checkMayLead(client, service);
+  await begin(client, service, {
+    version,
+    steps: flags.steps,
+    everyMs: flags.every,
+    limits: {
+      latencyRatio: flags.maxLatencyRatio,
+      latencyIncreaseMs: flags.maxLatencyIncrease,
+      clientErrorPoints: flags.max4xxIncrease,
+    },
+    requiresVerify: verify !== undefined,
+  });
+  await follow(client, service, { isPatient: true, verify });
+}
+
+async function printStatus(client: Client, service: string, { output }: Flags): Promise<void> {
+  const [settings, calls, who] = await Promise.all([
+    requireSettings(client, service),
+    client.calls(service),
+    holderOf(client, rolloutLock(service)),
+  ]);
+  noteDeniedReports(service, calls);
+  const rollout = known(service, settings);
+  const status = stepStatus(rollout, {
+    reports: calls.split === stageOf(rollout.split) ? calls.reports : [],
+    forMs: Date.now() - rollout.since,
+    hasInstances: (await newInstances(client, service, rollout)).length > 0,
+  });
+  if (isDataFormat(output))
+    return printObject({ service, ...rollout, ...status, leader: who ?? null }, output);
+  say(rollout);
+  if (isOver(rollout)) return;
+  for (const line of describeStep(status)) printLine(line);
+  printText(
+    who === undefined ? describeLeaderless(service, rollout, status.verdict) : `led by ${who}`,
+  );
+}
+
+function limitParser(above: number, max: number): (text: string) => number | 'off' {
+  return (text) => {
+    if (text === OFF) return OFF;
+    const limit = Number(text);
+    if (/^\d+(\.\d\d?)?$/.test(text) && limit > above && limit <= max) return limit;
+    throw new InvalidArgumentError(
+      `Expected ${OFF}, or a number above ${above} and up to ${max} with at most two decimals.`,
+    );
+  };
+}
+
+/** An empty command, as from an unset shell variable, would succeed at every step. */
+function parseCommand(text: string): string {
+  if (text.trim() === '') throw new InvalidArgumentError('Expected a command.');
+  return text;
 }
 
 function parseSteps(text: string): readonly number[] {
@@ -140,7 +243,11 @@ async function checkMayLead(client: Client, service: string): Promise<void> {
 }
 
 /** To the end of the rollout. `isPatient`: also while somebody else leads it. */
-async function follow(client: Client, service: string, isPatient: boolean): Promise<void> {
+async function follow(
+  client: Client,
+  service: string,
+  { isPatient, verify }: { readonly isPatient: boolean; readonly verify: Verify | undefined },
+): Promise<void> {
   // Users have the new version by now: whatever comes of this question, somebody must lead.
   const who = await holderOf(client, rolloutLock(service)).catch(() => undefined);
   if (who !== undefined) {
@@ -151,10 +258,10 @@ async function follow(client: Client, service: string, isPatient: boolean): Prom
   }
   await untilSignal(async (signal) => {
     try {
-      tellEnd(service, await conduct({ client, service, time: systemTime, say }, signal));
+      tellEnd(service, await conduct({ client, service, time: systemTime, say, verify }, signal));
     } catch (error) {
       if (!signal.aborted) throw error;
-      note(`nobody leads it now: go on with \`rollcall rollout resume ${service}\``);
+      note(`nobody leads it now: go on with ${resumeLine(service, verify !== undefined)}`);
     }
   });
 }
@@ -168,12 +275,20 @@ function tellEnd(service: string, rollout: Rollout | undefined): void {
   if (rollout.state === 'done') return say(rollout);
   throw new Failure(
     `${service}: ${describeRollout(rollout)}`,
-    `\`rollcall calls ${service}\` shows which servers failed`,
+    `\`rollcall calls ${service}\` shows the results of each instance`,
   );
 }
 
 /** While nobody leads it, nobody takes a bad version back either. */
-export function describeLeaderless(service: string, verdict: Judged['verdict']): string {
+export function describeLeaderless(
+  service: string,
+  { requiresVerify }: Pick<Rollout, 'requiresVerify'>,
+  verdict: Verdict,
+): string {
   const undo = `take it back with \`rollcall rollout undo ${service}\`, or `;
-  return `nobody leads it: ${verdict === 'ill' ? undo : ''}go on with \`rollcall rollout resume ${service}\``;
+  return `nobody leads it: ${verdict === 'failing' ? undo : ''}go on with ${resumeLine(service, requiresVerify)}`;
+}
+
+function resumeLine(service: string, requiresVerify: boolean): string {
+  return `\`rollcall rollout resume ${service}${requiresVerify ? ' --verify COMMAND' : ''}\``;
 }

@@ -1,12 +1,15 @@
 /** What people do to a rollout, each one write, whoever leads it. What cannot be done throws an Exit that says why. */
 import type { Client } from '../../client/index.js';
 import { isOver, nextOf, returned, rolloutFields, rolloutOf } from '../../roll/rollout.js';
+import { initialBaseline } from '../../roll/rollout-baseline.js';
+import { DEFAULT_LIMITS } from '../../roll/rollout-verdict.js';
 import { isOfNew, splitOf, stageOf } from '../../roll/split.js';
 import { pause, within } from '../../time/waiting.js';
+import { faredOf } from '../../types/calls.js';
 import { isRollcallError } from '../../types/errors.js';
-import { isHealthy } from '../../types/instance.js';
+import { type Instance, isHealthy } from '../../types/instance.js';
 import type { Time } from '../../types/ports.js';
-import type { Rollout } from '../../types/rollout.js';
+import type { Baseline, Rollout, RolloutLimits } from '../../types/rollout.js';
 import type { Split } from '../../types/split.js';
 import { Failure } from '../errors.js';
 import {
@@ -22,24 +25,28 @@ import {
   settingsWith,
   shareOf,
 } from '../settings.js';
+import { checkVerifyFlag, StepVerifier, type Verify } from './verify.js';
 
 interface Plan {
   readonly version: string;
   readonly steps: readonly number[];
   readonly everyMs: number;
+  readonly limits?: RolloutLimits;
+  readonly requiresVerify?: boolean;
 }
 
 /** One of the same version that is under way goes on as it is. */
 export async function begin(client: Client, service: string, plan: Plan): Promise<void> {
   const served = await readServed(client, service);
-  const { services } = await client.calls(service);
-  const usual = services[0] ?? { requests: 0, failures: 0 };
-  const { version, steps, everyMs } = plan;
-  const first = { steps, everyMs, usual, state: 'running', since: Date.now(), why: '' } as const;
+  const { version, steps, everyMs, limits = DEFAULT_LIMITS, requiresVerify = false } = plan;
+  const usual = await readBaseline(client, served, version);
+  const stored = { steps, everyMs, usual, limits, requiresVerify };
+  const first = { ...stored, state: 'running', since: Date.now(), why: '' } as const;
   const change = (settings: Settings): Settings => {
     const present = rolloutOf(settings);
     if (present !== undefined && !isOver(present)) {
       checkSame(service, present, version);
+      checkVerifyFlag(service, present, requiresVerify);
       return settings;
     }
     const split = firstOf(served, splitOf(settings), plan);
@@ -47,6 +54,18 @@ export async function begin(client: Client, service: string, plan: Plan): Promis
     return { ...others, fields: { ...fields, ...rolloutFields({ ...first, split }) } };
   };
   await changeSettings(client, served, { change, reason: `rollout of ${version}` });
+}
+
+async function readBaseline(client: Client, served: Served, version: string): Promise<Baseline> {
+  const { services, reports } = await client.calls(served.service);
+  const split = splitOf(served.settings);
+  // Under the split of an earlier version, both sides are old versions now.
+  const isSame = split !== undefined && nameOf(split) === version;
+  const before = reports.map((report) => ({
+    who: report.who,
+    old: isSame ? report.old : faredOf(report.old.times, report.new.times),
+  }));
+  return initialBaseline(services[0], before);
 }
 
 function checkSame(service: string, { split }: Rollout, version: string): void {
@@ -128,6 +147,8 @@ interface Conductor {
   readonly service: string;
   /** Each time that it stands elsewhere, and at first. */
   say(rollout: Rollout): void;
+  /** Must be set exactly if the rollout requires verification. */
+  readonly verify?: Verify | undefined;
 }
 
 /** Undefined: the split was set by hand meanwhile. */
@@ -153,14 +174,17 @@ export async function conduct(host: Conductor, signal: AbortSignal): Promise<Rol
       continue;
     }
     const over = AbortSignal.any([signal, held.signal]);
+    const verifier = host.verify && new StepVerifier(host.verify, over);
     let end: End | undefined;
     try {
       while (!over.aborted && end === undefined) {
-        end = await look(host, stage).catch(passOver);
+        end = await look(host, stage, verifier).catch(passOver);
         if (end === undefined) await pause(time, LOOK_MS, over);
       }
     } finally {
-      await within(time, RELEASE_MS_MAX, held.release()).catch(() => {});
+      const released = within(time, RELEASE_MS_MAX, held.release()).catch(() => {});
+      await verifier?.stop();
+      await released;
     }
     if (end !== undefined) return end.rollout;
   }
@@ -171,10 +195,14 @@ function passOver(error: unknown): undefined {
   if (!isRollcallError(error) || !(error.retryable || error.code === 'BAD_VERSION')) throw error;
 }
 
-/** However well a version did, one that nobody runs gets no more users: its first server to come back would have all of them. */
-async function hasServer(client: Client, service: string, { split }: Rollout): Promise<boolean> {
+/** Returns the instances of the new version that are UP. */
+export async function newInstances(
+  client: Client,
+  service: string,
+  { split }: Rollout,
+): Promise<readonly Instance[]> {
   const { instances } = await client.instances(service);
-  return instances.some((each) => isHealthy(each) && isOfNew(each, split));
+  return instances.filter((each) => isHealthy(each) && isOfNew(each, split));
 }
 
 interface Stage {
@@ -182,11 +210,16 @@ interface Stage {
   sinceMs: number;
 }
 
-async function look(host: Conductor, stage: Stage): Promise<End | undefined> {
+async function look(
+  host: Conductor,
+  stage: Stage,
+  verifier: StepVerifier | undefined,
+): Promise<End | undefined> {
   const { client, time, service } = host;
   const settings = await readSettings(client, service);
   const rollout = rolloutOf(settings);
   if (rollout === undefined || isOver(rollout)) return { rollout };
+  checkVerifyFlag(service, rollout, verifier !== undefined);
   const name = `${stageOf(rollout.split)} ${rollout.state}`;
   if (stage.name !== name) {
     // Another machine may have begun this step: its clock is believed for no more than the step takes.
@@ -194,14 +227,18 @@ async function look(host: Conductor, stage: Stage): Promise<End | undefined> {
     Object.assign(stage, { name, sinceMs: time.nowMs() - agoMs });
     host.say(rollout);
   }
+  const instances = () => newInstances(client, service, rollout);
+  await verifier?.start(rollout.split, instances);
   const { split, reports } = await client.calls(service, { minutes: 1 });
   const next = nextOf(rollout, {
     reports: split === stageOf(rollout.split) ? reports : [],
     forMs: time.nowMs() - stage.sinceMs,
     now: time.wallMs(),
+    verification: verifier?.resultFor(rollout.split),
   });
   if (next === undefined) return undefined;
-  if (next.state !== 'returned' && !(await hasServer(client, service, next))) return undefined;
+  // A version without instances must not advance: the first to return would get its whole share.
+  if (next.state !== 'returned' && (await instances()).length === 0) return undefined;
   const { policy, minimumHealthy, fields, version } = settings;
   const after = { policy, minimumHealthy, fields: { ...fields, ...rolloutFields(next) } };
   await client.admin.setService(service, after, { version, reason: next.why || 'rollout' });

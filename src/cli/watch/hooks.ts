@@ -19,6 +19,7 @@ import { EXIT } from '../errors.js';
 import { note } from '../output.js';
 import { type InstanceRow, instanceRow } from '../rows.js';
 import { type GuardedCommand, startGuarded } from '../wrapped/run.js';
+import { aborted } from '../wrapped/signals.js';
 import { mergeByRevision, type SplitChange, splitChangesOf } from './splits.js';
 
 export interface Hooks {
@@ -481,6 +482,8 @@ type HookCommand = readonly string[] | string;
 interface HookInput {
   readonly variables?: NodeJS.ProcessEnv;
   readonly text?: string;
+  /** Terminates the command early, as its timeout would. */
+  readonly signal?: AbortSignal;
 }
 
 /** As shells have it. */
@@ -499,7 +502,8 @@ export async function runHook(
 ): Promise<number> {
   const run = started(command, input);
   if (run === undefined) return NOT_RUNNABLE;
-  const code = await within(systemTime, timeoutMs, run.ended);
+  const ends = input.signal === undefined ? [run.ended] : [run.ended, aborted(input.signal)];
+  const code = await within(systemTime, timeoutMs, Promise.race(ends));
   if (code !== undefined) return code;
   // The changes behind one that hangs would never be acted on.
   run.signal('SIGTERM', true);

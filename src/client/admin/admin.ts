@@ -324,8 +324,9 @@ export async function readCalls(
   };
 }
 
-function figuresFrom({ requests, failures, medianMs, p99Ms, maxMs }: wire.CallsRow) {
-  return { requests, failures, medianMs, p99Ms, maxMs } satisfies api.CallFigures;
+function figuresFrom({ requests, failures, medianMs, p99Ms, maxMs, times }: wire.CallsRow) {
+  const clientErrors = times?.clientErrors ?? 0;
+  return { requests, failures, clientErrors, medianMs, p99Ms, maxMs } satisfies api.CallFigures;
 }
 
 /** Of millions of nodes. */

@@ -13,6 +13,8 @@ export interface CallFigures {
   /** Retries count as requests of their own. */
   readonly requests: number;
   readonly failures: number;
+  /** Responses with a 4xx status or its gRPC equivalent. They are not among the failures. */
+  readonly clientErrors: number;
   /** Half of them took no longer, in milliseconds: up to a fifth more than it was. */
   readonly medianMs: number;
   /** The same of 99 in 100. */

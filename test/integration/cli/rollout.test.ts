@@ -201,10 +201,13 @@ test('a version that everybody has already is refused: its share would say nothi
 });
 
 test('who sees a bad version that nobody takes back is told how to, before how to go on', () => {
-  expect(describeLeaderless('web', 'ill')).toMatch(/rollout undo web.*rollout resume web/);
-  for (const verdict of ['well', 'unknown'] as const) {
-    expect(describeLeaderless('web', verdict)).toContain('rollcall rollout resume web');
-    expect(describeLeaderless('web', verdict)).not.toContain('rollout undo');
+  const rollout = { requiresVerify: false };
+  expect(describeLeaderless('web', rollout, 'failing')).toMatch(
+    /rollout undo web.*rollout resume web/,
+  );
+  for (const verdict of ['healthy', 'undecided'] as const) {
+    expect(describeLeaderless('web', rollout, verdict)).toContain('rollcall rollout resume web');
+    expect(describeLeaderless('web', rollout, verdict)).not.toContain('rollout undo');
   }
 });
 

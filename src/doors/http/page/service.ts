@@ -3,11 +3,14 @@
 import { serviceProblem } from '../../../api/catalog.js';
 import { expectedOf } from '../../../codec/balancing-fields.js';
 import { instancePath } from '../../../codec/instance.js';
-import { rolloutOf } from '../../../roll/rollout.js';
+import { describeStep, isOver, rolloutOf, stepStatus } from '../../../roll/rollout.js';
+import { isOfNew, stageOf } from '../../../roll/split.js';
+import { splitReportFrom } from '../../../rpc/convert.js';
 import type { Caller } from '../../../types/callers.js';
 import { RollcallError } from '../../../types/errors.js';
-import type { Instance } from '../../../types/instance.js';
+import { type Instance, isHealthy } from '../../../types/instance.js';
 import { PAGE_ROWS_MAX } from '../../../types/limits.js';
+import type { Rollout } from '../../../types/rollout.js';
 import type { InstanceRow, ServiceView } from '../../../types/views.js';
 import { describeRollout } from '../../../words/expected.js';
 import { shownState } from '../../../words/names.js';
@@ -49,8 +52,28 @@ export async function serviceView(sight: Sight, query: Query): Promise<Omit<Serv
     gone,
     ...callers,
     settings: JSON.stringify({ policy, minimumHealthy, fields }, null, 2),
-    ...(rollout && { rollout: { text: describeRollout(rollout), since: rollout.since } }),
+    ...(rollout && { rollout: await rolloutView(sight, name, rollout, roll.instances) }),
   };
+}
+
+async function rolloutView(
+  sight: Sight,
+  service: string,
+  rollout: Rollout,
+  instances: readonly Instance[],
+): Promise<NonNullable<ServiceView['rollout']>> {
+  const { split, since } = rollout;
+  const text = describeRollout(rollout);
+  if (isOver(rollout)) return { text, since, details: [] };
+  const calls = await sight.lately(`split calls of ${service}`, () =>
+    sight.own('Calls', { service, minutes: 1 }),
+  );
+  const status = stepStatus(rollout, {
+    reports: calls?.split === stageOf(split) ? calls.reports.map(splitReportFrom) : [],
+    forMs: sight.time - since,
+    hasInstances: instances.some((each) => isHealthy(each) && isOfNew(each, split)),
+  });
+  return { text, since, details: describeStep(status) };
 }
 
 const STATE_RANKS = ['DOWN', 'SUSPECT', 'DRAINING', 'STARTING', 'UP'];

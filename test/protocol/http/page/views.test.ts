@@ -7,6 +7,7 @@ import { Harness } from '../../../support/doors/grpc/harness.js';
 import { refreshUntil, useFixedRefreshInterval } from '../../../support/doors/http/views.js';
 import { mentioning } from '../../../support/errors.js';
 import { redact } from '../../../support/redact.js';
+import { START } from '../../../support/rollouts.js';
 
 useFixedRefreshInterval();
 
@@ -65,12 +66,18 @@ describe('a service', () => {
 test('a service page says where its rollout stands', async () => {
   await register('rolled/a', { version: '8' });
   const split = { tag: 'version', value: '8', weight: 5, seed: 'x' };
-  const usual = { requests: 1, failures: 0 };
-  const how = { steps: [5, 100], everyMs: 1, since: 4_711, why: '', usual } as const;
-  const fields = rolloutFields({ split, state: 'running', ...how });
+  const fields = rolloutFields({ ...START, split, steps: [5, 100], since: 4_711 });
   await send('PUT', 'services/rolled/settings', { fields });
   const { rollout } = await view('service', 'name=rolled');
-  expect(rollout).toEqual({ text: mentioning('version=8', '5', '100'), since: 4_711 });
+  expect(rollout).toEqual({
+    text: mentioning('version=8', '5', '100'),
+    since: 4_711,
+    details: [
+      mentioning('new version'),
+      mentioning('old version'),
+      mentioning('promotion waits', 'report'),
+    ],
+  });
   expect(rollout!.text).toMatchInlineSnapshot(`"version=8 has 5 % of the users; then 100 %"`);
 });
 

@@ -4,7 +4,9 @@
  */
 import { conduct } from '../../../../src/cli/rollout/act.js';
 import type { Discovery } from '../../../../src/client/index.js';
-import { ANSWERS_MIN, isOver, rolloutFields, rolloutOf } from '../../../../src/roll/rollout.js';
+import { isOver, rolloutFields, rolloutOf } from '../../../../src/roll/rollout.js';
+import { ANSWERS_MIN, initialBaseline } from '../../../../src/roll/rollout-baseline.js';
+import { DEFAULT_LIMITS } from '../../../../src/roll/rollout-verdict.js';
 import { stageOf } from '../../../../src/roll/split.js';
 import type { Rollout } from '../../../../src/types/rollout.js';
 import type { SeededRandom } from '../../world.js';
@@ -18,6 +20,7 @@ const EVERY_MS = 100;
 /** That it makes at a time: members hear of answers within a second of one that failed. */
 const CALLS = 150;
 const FAILS_ONE_OF = 50;
+const USUAL = { requests: 5_000, failures: 5_000 / FAILS_ONE_OF, clientErrors: 0, medianMs: 1 };
 
 /** Of all callers together: how many answers the new version gave under each share. */
 export type Answers = Map<string, number>;
@@ -88,8 +91,14 @@ export class RolloutUser implements Work {
     const seed = `${this.#random.below(2 ** 32)}`;
     const rollout: Rollout = {
       split: { tag: 'version', value: '8', weight: STEPS[0]!, seed },
-      ...{ state: 'running', steps: STEPS, everyMs: EVERY_MS, since: time.wallMs(), why: '' },
-      usual: { requests: 5_000, failures: 5_000 / FAILS_ONE_OF },
+      state: 'running',
+      steps: STEPS,
+      everyMs: EVERY_MS,
+      since: time.wallMs(),
+      why: '',
+      usual: initialBaseline({ ...USUAL, callers: 0 }, []),
+      limits: DEFAULT_LIMITS,
+      requiresVerify: false,
     };
     const { policy, minimumHealthy, version } = settings;
     const after = { policy, minimumHealthy, fields: rolloutFields(rollout) };

@@ -1,0 +1,101 @@
+/**
+ * Runs the `--verify` command of a rollout. The command comes only from this process's command
+ * line. It is never written to the cluster, not even in the reason for a rollback.
+ */
+import type { Verification } from '../../roll/rollout.js';
+import { stageOf } from '../../roll/split.js';
+import type { Instance } from '../../types/instance.js';
+import type { Rollout } from '../../types/rollout.js';
+import type { Split } from '../../types/split.js';
+import { describeDuration } from '../../words/sizes.js';
+import { EXIT, Failure } from '../errors.js';
+import { nameOf } from '../settings.js';
+
+/** Verifies one step, given the new version's instances. Never rejects. */
+export type Verify = (
+  split: Split,
+  instances: readonly Instance[],
+  signal: AbortSignal,
+) => Promise<Verification>;
+
+export function verifyWith(service: string, command: string, timeoutMs: number): Verify {
+  return async (split, instances, signal) => {
+    const { runHook } = await import('../watch/hooks.js');
+    const variables = {
+      ROLLCALL_SERVICE: service,
+      ROLLCALL_VERSION: nameOf(split),
+      ROLLCALL_WEIGHT: String(split.weight),
+      ROLLCALL_URLS: instances.map(({ url }) => url).join(' '),
+    };
+    const code = await runHook(command, { variables, signal }, timeoutMs);
+    if (code === 0) return 'passed';
+    const outcome =
+      code === EXIT.timeout
+        ? `timed out (--verify-timeout is ${describeDuration(timeoutMs)})`
+        : `exited with code ${code}`;
+    return { failure: `the --verify command ${outcome} at ${split.weight} %` };
+  };
+}
+
+/** Throws unless `--verify` is given exactly if the rollout was started with it. */
+export function checkVerifyFlag(service: string, rollout: Rollout, isGiven: boolean): void {
+  if (rollout.requiresVerify === isGiven) return;
+  const subject = `the rollout of ${nameOf(rollout.split)} for ${service}`;
+  if (isGiven)
+    throw new Failure(
+      `${subject} was started without --verify`,
+      `leave out --verify, or run \`rollcall rollout undo ${service}\` and start again`,
+    );
+  throw new Failure(
+    `${subject} was started with --verify, and the command is not stored`,
+    'pass --verify COMMAND again',
+  );
+}
+
+interface Run {
+  readonly stage: string;
+  readonly abort: AbortController;
+  readonly ended: Promise<void>;
+  result?: Verification;
+}
+
+/**
+ * Verifies each step once, in the background, for one term as the rollout's leader. A run that is
+ * interrupted has no result, so a signal or a lost lock never causes a rollback.
+ */
+export class StepVerifier {
+  readonly #verify: Verify;
+  readonly #term: AbortSignal;
+  #run: Run | undefined;
+
+  constructor(verify: Verify, term: AbortSignal) {
+    this.#verify = verify;
+    this.#term = term;
+  }
+
+  /** Starts the run for this step, unless it has started or the new version has no instance. */
+  async start(split: Split, readInstances: () => Promise<readonly Instance[]>): Promise<void> {
+    const stage = stageOf(split);
+    if (this.#run?.stage === stage) return;
+    await this.stop();
+    const instances = await readInstances();
+    if (instances.length === 0 || this.#term.aborted) return;
+    const abort = new AbortController();
+    const signal = AbortSignal.any([this.#term, abort.signal]);
+    const ended = this.#verify(split, instances, signal).then((result) => {
+      if (!signal.aborted) run.result = result;
+    });
+    const run: Run = { stage, abort, ended };
+    this.#run = run;
+  }
+
+  resultFor(split: Split): Verification | undefined {
+    return this.#run?.stage === stageOf(split) ? this.#run.result : undefined;
+  }
+
+  /** Terminates a running command, and resolves when it has exited. */
+  async stop(): Promise<void> {
+    this.#run?.abort.abort();
+    await this.#run?.ended;
+  }
+}

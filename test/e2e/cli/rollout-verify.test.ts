@@ -1,0 +1,166 @@
+/** Goal: `--verify` runs at each step, decides only by its own result, and is never skipped or stored. */
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from 'vitest';
+import { createProgram } from '../../../src/cli/program.js';
+import { alter, begin, conduct, known, to } from '../../../src/cli/rollout/act.js';
+import { verifyWith } from '../../../src/cli/rollout/verify.js';
+import type { Client } from '../../../src/client/index.js';
+import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { systemTime } from '../../../src/time/system.js';
+import { mentioning } from '../../support/errors.js';
+
+const PLAN = { version: 'version=8', steps: [50, 100], everyMs: 1, requiresVerify: true };
+const WAIT = { timeout: 10_000 };
+
+let cluster: TestCluster;
+let client: Client;
+let directory: string;
+let service: string;
+let file: string;
+let printed: string;
+let services = 0;
+
+beforeAll(async () => {
+  directory = mkdtempSync(join(tmpdir(), 'rollcall-verify-'));
+  cluster = await startTestCluster();
+  client = cluster.connect();
+});
+
+afterAll(async () => {
+  await cluster[Symbol.asyncDispose]();
+  rmSync(directory, { recursive: true });
+});
+
+beforeEach(async () => {
+  service = `web-${++services}`;
+  file = join(directory, service);
+  printed = '';
+  for (const id of ['7', '8'])
+    await client.register(
+      service,
+      { port: 8_000, address: `10.0.0.${id}` },
+      { id, tags: { version: id } },
+    );
+  for (const stream of [process.stdout, process.stderr])
+    vi.spyOn(stream, 'write').mockImplementation((text, ...rest) => {
+      printed += text;
+      (rest.find((each) => typeof each === 'function') as (() => void) | undefined)?.();
+      return true;
+    });
+});
+
+afterEach(() => void vi.restoreAllMocks());
+
+async function cli(command: string, ...args: string[]): Promise<void> {
+  const words = ['--endpoints', cluster.endpoints.join(), 'rollout', command, service, ...args];
+  await (await createProgram(words)).parseAsync(words, { from: 'user' });
+}
+
+const start = (...args: string[]) =>
+  cli('start', 'version=8', '--steps', '50,100', '--every', '1ms', ...args);
+const settings = async () => (await client.admin.service(service)).settings;
+const stored = async () => known(service, await settings());
+
+function lead(command: string, signal = AbortSignal.timeout(20_000)) {
+  const verify = verifyWith(service, command, 60_000);
+  return conduct({ client, service, time: systemTime, say: () => {}, verify }, signal);
+}
+
+/** Starts a leader whose command does not end by itself, and returns the command's pid. */
+async function leadWithHangingCommand(signal?: AbortSignal) {
+  const end = lead(`echo $$ > ${file}.tmp; mv ${file}.tmp ${file}; exec sleep 60`, signal);
+  await expect.poll(() => existsSync(file), WAIT).toBe(true);
+  return { end, pid: Number(readFileSync(file, 'utf8')) };
+}
+
+test('without reports, a successful command advances each step and receives the step', async () => {
+  const command = `echo $ROLLCALL_SERVICE $ROLLCALL_VERSION $ROLLCALL_WEIGHT $ROLLCALL_URLS >> ${file}`;
+  await expect(start('--verify', command)).rejects.toMatchObject({ code: 0 });
+  expect(await stored()).toMatchObject({ state: 'done', split: { weight: 100 } });
+  expect(readFileSync(file, 'utf8').trim().split('\n')).toEqual(
+    [50, 100].map((weight) => `${service} version=8 ${weight} http://10.0.0.8:8000`),
+  );
+});
+
+test.each([
+  ['fails at the last step', ['test $ROLLCALL_WEIGHT = 50 || exit 3 # marker'], 'code 3 at 100 %'],
+  ['times out', ['sleep 60 # marker', '--verify-timeout', '100ms'], '--verify-timeout'],
+])('a command that %s rolls back, and is not stored', async (_, args, reason) => {
+  await expect(start('--verify', ...args)).rejects.toMatchObject({
+    code: 1,
+    message: mentioning(reason),
+  });
+  expect(await stored()).toMatchObject({ state: 'returned', split: { weight: 0 } });
+  expect(JSON.stringify(await settings())).not.toContain('marker');
+});
+
+test('a command that fails while the rollout is paused rolls back', async () => {
+  await begin(client, service, PLAN);
+  await alter(client, service, to('paused'));
+  expect(await lead('exit 1')).toMatchObject({ state: 'returned' });
+});
+
+test('reports roll back while the command runs, and the command is terminated', async () => {
+  await begin(client, service, PLAN);
+  const { end, pid } = await leadWithHangingCommand();
+  const caller = cluster.connect();
+  const discovery = await caller.discover(service).ready({ min: 2 });
+  await expect.poll(() => discovery.settings?.fields['split.weight'], WAIT).toBe('50');
+  for (let i = 0, calls = 0; i < 400; i++) {
+    const picked = discovery.acquire();
+    picked.report(picked.instance.id === '8' && ++calls % 3 === 0 ? 'error' : 'ok', 1);
+  }
+  await caller.close();
+  expect(await end).toMatchObject({ state: 'returned', why: mentioning('4xx', 'median') });
+  expect(() => process.kill(pid, 0)).toThrow();
+});
+
+test('an interrupted leader terminates its command without a rollback, and its successor verifies again', async () => {
+  await begin(client, service, PLAN);
+  const interrupt = new AbortController();
+  const { end, pid } = await leadWithHangingCommand(interrupt.signal);
+  interrupt.abort();
+  await expect(end).rejects.toMatchObject({ code: 'ABORTED' });
+  expect(() => process.kill(pid, 0)).toThrow();
+  expect(await stored()).toMatchObject({ state: 'running', split: { weight: 50 } });
+  expect(await lead('exit 4')).toMatchObject({ why: mentioning('code 4 at 50 %') });
+});
+
+test('a rollout that was started with --verify cannot be resumed, joined or led without it', async () => {
+  await begin(client, service, PLAN);
+  await alter(client, service, to('paused'));
+  const rejection = { code: 1, message: mentioning('with --verify') };
+  await expect(cli('resume')).rejects.toMatchObject(rejection);
+  await expect(start()).rejects.toMatchObject(rejection);
+  const leader = { client, service, time: systemTime, say: () => {} };
+  await expect(conduct(leader, AbortSignal.timeout(10_000))).rejects.toMatchObject(rejection);
+  expect(await stored()).toMatchObject({ state: 'paused' });
+  await cli('status');
+  expect(printed).toEqual(mentioning('promotion waits', 'paused', `resume ${service} --verify`));
+  await expect(cli('resume', '--verify', 'true')).rejects.toMatchObject({ code: 0 });
+  expect(await stored()).toMatchObject({ state: 'done' });
+});
+
+test('--verify is rejected for a rollout that was started without it', async () => {
+  await begin(client, service, { ...PLAN, requiresVerify: false });
+  await expect(cli('resume', '--verify', 'true')).rejects.toThrow('without --verify');
+});
+
+test('the limits of `rollout start` are stored with the rollout', async () => {
+  const limits = [
+    '--max-latency-ratio',
+    'off',
+    '--max-latency-increase',
+    '1s',
+    '--max-4xx-increase',
+    '7.5',
+  ];
+  await expect(start(...limits, '--verify', 'false')).rejects.toMatchObject({ code: 1 });
+  expect((await stored()).limits).toEqual({
+    latencyRatio: 'off',
+    latencyIncreaseMs: 1_000,
+    clientErrorPoints: 7.5,
+  });
+});

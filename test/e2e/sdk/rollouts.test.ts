@@ -1,0 +1,105 @@
+/**
+ * Real rollouts over HTTP of versions that respond with 500, with 404, slowly and correctly. Each
+ * is called with `run` + `fetch` and with `createFetch`: eight services at once on one cluster.
+ */
+import { once } from 'node:events';
+import { createServer, type RequestListener } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, onTestFinished, test } from 'vitest';
+import { type Client, connect, type Discovery } from '../../../src/client/index.js';
+import { createFetch } from '../../../src/integrations/http/dispatcher.js';
+import { TestCluster } from '../../support/cluster.js';
+import { figure, seconds } from '../../support/drill.js';
+import { mentioning } from '../../support/errors.js';
+import { Process } from '../../support/processes.js';
+
+const REQUESTS_PER_SECOND = 50;
+
+const respond =
+  (status: number, ms = 0): RequestListener =>
+  (_, response) =>
+    void setTimeout(() => response.writeHead(status).end('hello'), ms);
+
+const VERSIONS = [
+  { name: '500', listener: respond(500), reason: 'fails more often' },
+  { name: '404', listener: respond(404), reason: '4xx:' },
+  { name: 'slow', listener: respond(200, 1_500), reason: 'slower' },
+  { name: 'correct', listener: respond(200), reason: undefined },
+];
+
+const CALLERS: Record<string, (discovery: Discovery) => () => Promise<Response>> = {
+  run: (discovery) => () => discovery.run(({ url }) => fetch(url)),
+  'create-fetch': (discovery) => {
+    const request = createFetch(discovery);
+    return () => request('/');
+  },
+};
+
+async function serve(client: Client, service: string, version: string, listener: RequestListener) {
+  const server = createServer(listener).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  onTestFinished(() => void server.close().closeAllConnections());
+  const { port } = server.address() as AddressInfo;
+  await client.register(
+    service,
+    { port, address: '127.0.0.1' },
+    { id: version, tags: { version } },
+  );
+}
+
+async function rollOut(
+  endpoints: string,
+  caller: string,
+  listener: RequestListener,
+  service: string,
+) {
+  const client = connect(endpoints);
+  onTestFinished(() => client.close());
+  await serve(client, service, '7', respond(200));
+  await serve(client, service, '8', listener);
+  const discovery = await client.discover(service).ready({ min: 2 });
+  const request = CALLERS[caller]!(discovery);
+  const args = ['rollout', 'start', service, 'version=8', '--steps', '50,100', '--every', '1s'];
+  const command = new Process([...args, '--endpoints', endpoints], process.env);
+  onTestFinished(() => command.kill('SIGKILL'));
+  await expect
+    .poll(() => discovery.settings?.fields['split.weight'], { timeout: 60_000 })
+    .toBe('50');
+  const startMs = performance.now();
+  const pending: Promise<unknown>[] = [];
+  while (command.child.exitCode === null && command.child.signalCode === null) {
+    // A request that fails is in the reports, which is all that matters here.
+    for (let i = 0; i < REQUESTS_PER_SECOND / 10; i++)
+      pending.push(
+        request()
+          .then((response) => response.text())
+          .catch(() => {}),
+      );
+    await sleep(100);
+  }
+  const { code, err } = await command.ended;
+  figure(service, `exit code ${code} after ${seconds(performance.now() - startMs)}`);
+  await Promise.all(pending);
+  const { settings } = await client.admin.service(service);
+  return { service, code, err, weight: settings.fields['split.weight'] };
+}
+
+test('versions that respond with 500, 404 or slowly are rolled back, and a correct one is promoted', {
+  timeout: 240_000,
+}, async () => {
+  const endpoints = (await TestCluster.start()).endpoints.join();
+  const cases = Object.keys(CALLERS).flatMap((caller) =>
+    VERSIONS.map((version) => ({ ...version, caller, service: `${caller}-${version.name}` })),
+  );
+  const results = await Promise.all(
+    cases.map(({ caller, listener, service }) => rollOut(endpoints, caller, listener, service)),
+  );
+  expect(results).toMatchObject(
+    cases.map(({ service, reason }) =>
+      reason === undefined
+        ? { service, code: 0, weight: '100' }
+        : { service, code: 1, weight: '0', err: mentioning('version=8', reason) },
+    ),
+  );
+});

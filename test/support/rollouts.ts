@@ -1,0 +1,54 @@
+/** Builders for rollouts and for the reports that they are evaluated by. */
+import { initialBaseline } from '../../src/roll/rollout-baseline.js';
+import { DEFAULT_LIMITS } from '../../src/roll/rollout-verdict.js';
+import { CallTimes } from '../../src/types/call-times.js';
+import { type Fared, faredOf, type SideCalls, type SplitReport } from '../../src/types/calls.js';
+import type { Baseline, Rollout } from '../../src/types/rollout.js';
+
+export const EVERY_MS = 600_000;
+
+interface Results {
+  readonly failures?: number;
+  readonly clientErrors?: number;
+  readonly ms?: number;
+}
+
+const STEPS_BY_MS = new Map<number, number>();
+
+/** Requests that all took the same time. */
+export function calls(requests: number, results: Results = {}): Fared {
+  if (requests === 0) return faredOf();
+  const { failures = 0, clientErrors = 0, ms = 10 } = results;
+  if (!STEPS_BY_MS.has(ms)) {
+    const one = new CallTimes();
+    one.add(ms, false);
+    STEPS_BY_MS.set(ms, one.steps[0]!);
+  }
+  const maxUs = ms * 1_000;
+  const steps = [STEPS_BY_MS.get(ms)!, requests];
+  const times = { failures, clientErrors, sumUs: requests * maxUs, maxUs, steps };
+  return { requests, failures, clientErrors, times };
+}
+
+/** Gives each report an identity of its own. */
+export function reportsOf(sides: readonly SideCalls[]): SplitReport[] {
+  return sides.map((each, i) => ({ who: i + 1, old: each.old, new: each.new }));
+}
+
+/** The baseline of a service of which only the totals are known. */
+export function baseline(requests: number, results: Results = {}, callers = 0): Baseline {
+  const { failures = 0, clientErrors = 0, ms = 10 } = results;
+  return initialBaseline({ requests, failures, clientErrors, medianMs: ms, callers }, []);
+}
+
+export const START: Rollout = {
+  split: { tag: 'version', value: '8', weight: 1, seed: 'x' },
+  state: 'running',
+  steps: [1, 5, 25, 100],
+  everyMs: EVERY_MS,
+  since: 1_700_000_000_000,
+  usual: baseline(10_000, { failures: 10 }),
+  limits: DEFAULT_LIMITS,
+  requiresVerify: false,
+  why: '',
+};

@@ -1,0 +1,81 @@
+/** Goal: one forged reporter has exactly the effect on a rollout that docs/rollouts.md states. */
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { encodeSettings } from '../../../src/codec/settings.js';
+import { nextOf, rolloutFields } from '../../../src/roll/rollout.js';
+import { stageOf } from '../../../src/roll/split.js';
+import { Calls, Reporter } from '../../../src/server/clients/calls.js';
+import { Speaker } from '../../../src/server/clients/connection.js';
+import { Gate } from '../../../src/server/clients/gate.js';
+import type { Fared } from '../../../src/types/calls.js';
+import { NO_SETTINGS } from '../../../src/types/settings.js';
+import { calls, EVERY_MS, START } from '../../support/rollouts.js';
+import { register, set } from '../../support/tree/driver.js';
+import { enforced, holder, ROOT_USER } from '../../support/tree/guarded.js';
+
+const HONEST = [0, 1, 3];
+
+const ROWS = readFileSync(new URL('../../../docs/rollouts.md', import.meta.url), 'utf8')
+  .split('\n')
+  .filter((line) => /^\| (failure|success) /.test(line))
+  .map((line) =>
+    line
+      .split('|')
+      .slice(1, -1)
+      .map((cell) => cell.trim()),
+  );
+
+/** The honest callers see the opposite of what is forged. */
+function outcome(isFailureForged: boolean, mayReport: boolean, honest: number): string {
+  const state = enforced({
+    'cert:forger': holder(mayReport ? 'service' : 'caller'),
+    'cert:honest-*': holder('service'),
+  });
+  const settings = encodeSettings({ ...NO_SETTINGS, fields: rolloutFields(START) });
+  state.ask(register('web', 'a', { isStatic: true }));
+  state.ask(set('/services/web', Buffer.from(settings).toString()));
+  const gate = new Gate(state, { noted: () => {}, whenCertain: (run) => run() });
+  const member = new Calls({ state, gate, clock: { nowMs: () => 0, wallMs: () => 0 } });
+  const report = (identity: string, old: Fared, fresh: Fared) => {
+    const instances = [
+      { id: '', times: old.times },
+      { id: 'a', isNew: true, times: fresh.times },
+    ];
+    const speaker = new Speaker({ identities: [identity] });
+    member.take(new Reporter(), speaker, [
+      { service: 'web', split: stageOf(START.split), instances },
+    ]);
+  };
+  const [good, bad] = [calls(1e6), calls(1e6, { failures: 1e6 })];
+  report('cert:forger', isFailureForged ? good : bad, isFailureForged ? bad : good);
+  for (let i = 0; i < honest; i++)
+    report(
+      `cert:honest-${i}`,
+      calls(60_000, { failures: 60 }),
+      calls(600, { failures: isFailureForged ? 1 : 30 }),
+    );
+  const { reports } = member.read({ service: 'web', minutes: 1 }, { identities: [ROOT_USER] });
+  expect(reports).toHaveLength(honest + Number(mayReport));
+  const next = nextOf(START, { reports, forMs: EVERY_MS, now: 0 });
+  if (next === undefined) return 'stays';
+  return next.state === 'returned' ? 'rolled back' : 'promoted';
+}
+
+test('the document has a row for both forgeries, with and without `report`', () => {
+  expect(ROWS.map((cells) => cells.slice(0, 2).join()).sort()).toEqual([
+    'failure,no',
+    'failure,yes',
+    'success,no',
+    'success,yes',
+  ]);
+});
+
+test.each(ROWS)(
+  'a forged %s (`report`: %s) beside 0, 1 and 3 honest identities: %s, %s, %s',
+  (forged, mayReport, ...expected) => {
+    const outcomes = HONEST.map((honest) =>
+      outcome(forged === 'failure', mayReport === 'yes', honest),
+    );
+    expect(outcomes).toEqual(expected);
+  },
+);
