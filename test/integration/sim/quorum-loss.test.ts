@@ -59,6 +59,7 @@ async function runOutage({ fault, members, outageMs, sessionTimeoutMs }: Outage)
   const registrations = await Promise.all(pending);
 
   const leader = findLeader()!;
+  const { revision } = leader.member!.core.tree;
   const followers = cluster.members.filter((member) => member !== leader);
   const failing = {
     'both followers': followers,
@@ -76,7 +77,8 @@ async function runOutage({ fault, members, outageMs, sessionTimeoutMs }: Outage)
   const missing = new Set<string>();
   await world.run(sessionTimeoutMs + 3_000, () => {
     const tree = findLeader()?.member?.core.tree;
-    if (tree === undefined) return;
+    // A restarted leader may still be replaying its log.
+    if (tree === undefined || tree.revision < revision) return;
     for (const id of ids) if (tree.get(`/services/web/${id}`) === undefined) missing.add(id);
   });
   return { missing: [...missing], states: new Set(registrations.map(({ state }) => state)) };
@@ -85,6 +87,8 @@ async function runOutage({ fault, members, outageMs, sessionTimeoutMs }: Outage)
 const OUTAGES = (['paused', 'killed'] as const).flatMap((fault) =>
   (['both followers', 'the leader and a follower', 'all members'] as const).flatMap(
     (members): Outage[] => [
+      // The quorum returns just as the clients give up their sessions.
+      { fault, members, outageMs: 8_600, sessionTimeoutMs: 10_000 },
       { fault, members, outageMs: 26_000, sessionTimeoutMs: 10_000 },
       { fault, members, outageMs: 30_000, sessionTimeoutMs: 3_000 },
     ],
