@@ -51,13 +51,14 @@ const register = (id: string) =>
 
 test('all who look at the same are told the same, twice a second at most', async () => {
   const pages = await Promise.all(Array.from({ length: 20 }, () => Page.open('now')));
-  await vi.waitFor(
-    () => expect(pages.every(({ tags }) => tags.length > 0)).toBe(true),
-    PATIENCE_MS,
-  );
+  // The view may change while the pages open, so the comparison begins when all have the same.
+  await vi.waitFor(() => {
+    const latest = new Set(pages.map(({ tags }) => tags.at(-1)));
+    expect([latest.size, latest.has(undefined)]).toEqual([1, false]);
+    for (const { tags } of pages) tags.splice(0, tags.length - 1);
+  }, PATIENCE_MS);
   const beganAt = member.harness.time.nowMs();
   for (let i = 0; i < 60; i++) await register(`i${i}`);
-  const tookMs = member.harness.time.nowMs() - beganAt;
   await refreshUntil(member.harness, async () => {
     expect(pages[0]!.tags.length).toBeGreaterThan(1);
     const { headers } = await fetch(`${member.base}/ui/views/now`);
@@ -66,7 +67,8 @@ test('all who look at the same are told the same, twice a second at most', async
     );
   });
   const [{ tags }] = pages as [Page];
-  expect(tags.length).toBeLessThanOrEqual(4 + tookMs / PAGE_PAUSE_MS);
+  const tookMs = member.harness.time.nowMs() - beganAt;
+  expect(tags.length).toBeLessThanOrEqual(3 + tookMs / PAGE_PAUSE_MS);
   for (const page of pages) {
     expect(page.tags).toEqual(tags);
     page.answer.destroy();
