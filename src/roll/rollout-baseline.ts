@@ -166,7 +166,7 @@ export function clientErrorShare({ requests, clientErrors }: CallSummary): numbe
   return requests === 0 ? 0 : clientErrors / requests;
 }
 
-export function clientErrorDeviance(a: CallSummary, b: CallSummary): number {
+function clientErrorDeviance(a: CallSummary, b: CallSummary): number {
   const counts = ({ requests, clientErrors }: CallSummary) => ({
     requests,
     failures: clientErrors,

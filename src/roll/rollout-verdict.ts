@@ -10,7 +10,6 @@ import { CALL_REPORT_MS } from '../types/limits.js';
 import type { CallSummary, Rollout, RolloutLimits } from '../types/rollout.js';
 import {
   ANSWERS_MIN,
-  clientErrorDeviance,
   clientErrorShare,
   deviance,
   failureDeviance,
@@ -36,7 +35,7 @@ const PROVEN_FAILURES_MIN = 5;
 /** Below `PROVEN_FAILURES_MIN`, failures block only from this rate on, or they would forever. */
 const FEW_FAILURES_RATE_MIN = 0.01;
 /** Latency and 4xx need this many responses and the warm-up, so that a cold start can pass. */
-const PROVEN_RESPONSES_MIN = 200;
+const PROVEN_RESPONSES_MIN = 300;
 /** The warm-up of a step is its duration, within these bounds. */
 const WARM_UP_MS_MIN = 30_000;
 const WARM_UP_MS_MAX = 120_000;
@@ -136,6 +135,10 @@ function samplesOf(reports: readonly SplitReport[], terms: Terms, isMany: boolea
     const { counts } = reference;
     const { requests, failures, clientErrors } = report.new;
     const points = limits.clientErrorPoints;
+    // With two identities, the user that moved may be the other one.
+    const sources = isMany ? [moved[i]!] : moved;
+    const certain = sum(sources.map((each) => each.certain));
+    const possible = sum(sources.map((each) => each.possible));
     return {
       requests,
       failures,
@@ -145,8 +148,9 @@ function samplesOf(reports: readonly SplitReport[], terms: Terms, isMany: boolea
         points === 'off'
           ? requests
           : (requests * (100 * reference.clientErrorShare + points)) / 100,
-      // With two identities, the user that moved may be the other one.
-      movedClientErrors: isMany ? moved[i]! : sum(moved),
+      // An identity without requests to the old version may itself be the user that moved.
+      movedClientErrors:
+        report.old.requests === 0 ? possible : Math.min(possible, certain + requests / 2),
       slow: countSlow(report.new, reference, limits),
       referenceRequests: counts.requests,
       referencePart: counts === shared ? counts.requests / sharing : counts.requests,
@@ -157,11 +161,17 @@ function samplesOf(reports: readonly SplitReport[], terms: Terms, isMany: boolea
 /**
  * The 4xx responses that the old version has lost since the baseline. A user stays with one
  * version, so one who gets only 404s can account for most requests of a small share. Those
- * responses have moved, and are no proof against the new version.
+ * responses have moved, and are no proof against the new version. `possible` includes what sampling
+ * error can hide; it explains at most half of the requests, so a version with only 404s is proven.
  */
-function movedClientErrors(old: CallSummary, before: CallSummary): number {
-  const missing = clientErrorShare(before) * old.requests - old.clientErrors;
-  return missing > 0 && clientErrorDeviance(old, before) >= SUSPECT_DEVIANCE ? missing : 0;
+function movedClientErrors(old: CallSummary, before: CallSummary) {
+  const share = clientErrorShare(before);
+  if (share === 0 || old.requests === 0) return { certain: 0, possible: 0 };
+  const missing = share * old.requests - old.clientErrors;
+  const error =
+    old.requests * Math.sqrt(share * (1 - share) * (1 / old.requests + 1 / before.requests));
+  const margin = Math.sqrt(SUSPECT_DEVIANCE) * error;
+  return { certain: missing >= margin ? missing : 0, possible: Math.max(0, missing + margin) };
 }
 
 function countSlow({ times }: Fared, { medianMs }: Reference, limits: RolloutLimits): number {

@@ -86,14 +86,14 @@ describe('latency and 4xx', () => {
   });
 
   test.each([slow, notFound])(
-    'a bad start blocks, and rolls back only after the warm-up and 200 responses',
+    'a bad start blocks, and rolls back only after the warm-up and 300 responses',
     (bad) => {
       const sides = [{ old: OLD, new: bad(5_000) }];
       expect(verdict(sides, { forMs: 119_000 })).toBe('undecided');
       expect(verdict(sides, { forMs: 120_000 })).toBe('failing');
       expect(verdict(sides, { everyMs: 1_000, forMs: 29_000 })).toBe('undecided');
       expect(verdict(sides, { everyMs: 1_000, forMs: 30_000 })).toBe('failing');
-      expect(verdict([{ old: OLD, new: bad(199) }])).toBe('undecided');
+      expect(verdict([{ old: OLD, new: bad(299) }])).toBe('undecided');
       expect(verdict([{ old: OLD, new: faredOf(bad(190).times, calls(810).times) }])).toBe(
         'healthy',
       );
@@ -108,6 +108,12 @@ describe('latency and 4xx', () => {
     const usual = baseline(100_000, { clientErrors: 1_000 });
     const fresh = calls(2_000, { clientErrors: 1_000 });
     expect(verdict([{ old: calls(98_000), new: fresh }], { usual })).toBe('undecided');
+    const noisy = { usual: baseline(40_000, { clientErrors: 4_100 }) };
+    const old = calls(30_000, { clientErrors: 3_000 });
+    expect(verdict([{ old, new: calls(460, { clientErrors: 200 }) }], noisy)).toBe('undecided');
+    expect(verdict([{ old, new: notFound(460) }], noisy)).toBe('failing');
+    const user = { old: NOTHING, new: notFound(300) };
+    expect(verdict([{ old, new: calls(300) }, user], noisy)).toBe('undecided');
     const unchanged = calls(98_000, { clientErrors: 980 });
     expect(verdict([{ old: unchanged, new: fresh }], { usual })).toBe('failing');
   });
