@@ -288,7 +288,8 @@ async function join(talk: Conversation, { session }: TtlRegistration): Promise<v
 
 /**
  * Rejects as the registration would, but without a session and without a write. A denial is left to
- * the registration itself, so that it is logged and counted; a denied caller holds nothing to renew.
+ * the registration itself, so that it is logged and counted. A caller without `register` never gets
+ * here: it may not read the registration.
  */
 async function assertAcceptable(
   talk: Conversation,

@@ -162,7 +162,8 @@ const QUERIES: { readonly [Type in Query['type']]: Row<Of<Type>> } = {
   },
   ttlClaim: {
     place: withService,
-    need: () => 'anyRole',
+    // Every request of a holder begins here, and clients without a credential share an identity.
+    need: ({ service }) => ['register', servicePath(service)],
     answer: (tree, { service, id }) => {
       const path = instancePath(service, id);
       const session = tree.ttlSessionAt(path);

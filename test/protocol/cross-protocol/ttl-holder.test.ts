@@ -11,6 +11,7 @@ const service = 'web';
 const TTL_MS = 30_000;
 const [FIRST, SECOND, UNKNOWN] = ['127.0.0.2', '127.0.0.3', '127.0.0.4'];
 const ACCEPTED = 200;
+const FORBIDDEN = 403;
 const CONFLICT = 409;
 
 interface Protocol {
@@ -153,6 +154,41 @@ test.each([
   await register(next(), SECOND, { takeover: true });
   expect(await leave(next(), UNKNOWN)).toBe(ACCEPTED);
   expect(await healthy()).toEqual([]);
+});
+
+describe('where addresses have the roles, a client that may only read', () => {
+  async function setUpRoles() {
+    const cluster = await setUp();
+    const { grpc } = cluster.at[0]!;
+    await using founder = connect(grpc);
+    const token = await founder.admin.access.createToken('ann', { roles: ['admin'] });
+    await using admin = connect(grpc, { token });
+    const { access } = admin.admin;
+    await access.setRoles(`ip:${FIRST}`, ['service']);
+    await access.setRoles('anonymous', ['caller']);
+    await access.setMode('enforce', { acceptStrangersAsMembers: true });
+    return cluster;
+  }
+
+  test.each([
+    ['REST', REST],
+    ['Eureka', EUREKA],
+  ])('cannot remove a %s registration', async (_, { register, leave }) => {
+    const { next, healthy } = await setUpRoles();
+    await register(next(), FIRST);
+    expect(await leave(next(), UNKNOWN)).toBe(FORBIDDEN);
+    expect(await healthy()).toEqual([`${FIRST}:80`]);
+    expect(await leave(next(), FIRST)).toBe(ACCEPTED);
+  });
+
+  test.each([TTL_MS, 600_000])('cannot renew a registration with a TTL of %i ms', async (ttlMs) => {
+    const { next, healthy, forOneTtl } = await setUpRoles();
+    await REST.register(next(), FIRST);
+    await forOneTtl(async () =>
+      expect(await REST.register(next(), UNKNOWN, { address: FIRST, ttlMs })).toBe(FORBIDDEN),
+    );
+    expect(await healthy()).toEqual([]);
+  });
 });
 
 describe('DELETE', () => {
