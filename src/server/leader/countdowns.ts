@@ -390,8 +390,11 @@ function keyOf({ service, id, revision }: Omit<ExpireOverride, 'kind'>): string 
 
 interface ReviewsPorts {
   readonly state: { readonly tree: Pick<Tree, 'rights' | 'reviews'> };
-  /** A lower bound of the time with which the next proposal is applied. */
-  stampMs(): number;
+  /**
+   * The leader's own clock, which is never ahead of the log's timestamps. Those stay ahead long
+   * after a leader had a wrong clock, and would expire tokens that all members still accept.
+   */
+  wallMs(): number;
   propose(body: LeaderCommand): void;
 }
 
@@ -400,17 +403,20 @@ interface ReviewsPorts {
  * checks every session once for nodes that its owner is no longer allowed to have. It proposes a
  * review of those sessions; what is removed is decided when the review is applied.
  */
-export function createReview({ state, stampMs, propose }: ReviewsPorts): () => void {
+export function createReview({ state, wallMs, propose }: ReviewsPorts): () => void {
   /** Of the rules that the walk under way, or the last one, is about. */
   let era: object | undefined;
   let rest: Iterator<Review> | undefined;
   let nextExpiry = Number.POSITIVE_INFINITY;
+  /** When that walk began. A clock that is set back before this may have skipped an expiry. */
+  let walkTime = 0;
   /** Once per session tick. */
   return () => {
     const { rights } = state.tree;
-    const time = stampMs();
-    if (rights.era !== era || time >= nextExpiry) {
+    const time = wallMs();
+    if (rights.era !== era || time >= nextExpiry || time < walkTime) {
       era = rights.era;
+      walkTime = time;
       nextExpiry = rights.nextTokenExpiry(time);
       rest = rights.mode === 'enforce' ? state.tree.reviews(time)[Symbol.iterator]() : undefined;
     }

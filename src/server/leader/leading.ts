@@ -214,7 +214,7 @@ export class Leading {
 
   /** What an earlier term has counted is void. */
   #startOver(): void {
-    const { state, log } = this.#ports;
+    const { state, log, clock } = this.#ports;
     const { sessionTickMs: tickMs, containerIdleMs } = this.#tuning;
     const propose = (body: LeaderCommand): void => this.propose(body);
     const reap = (body: LeaderCommand): void => {
@@ -225,7 +225,7 @@ export class Leading {
     const reaping = { state, stampMs, propose: reap };
     this.#clocks = new SessionClocks(this.#tuning.sessionTickMs);
     this.#reaper = new Reaper(reaping, { tickMs, containerIdleMs });
-    this.#review = createReview({ state, stampMs, propose });
+    this.#review = createReview({ state, wallMs: () => clock.wallMs(), propose });
     this.#suspects = new SuspectMonitor({ state, sessions: this.#clocks, stampMs, propose });
   }
 
