@@ -192,8 +192,12 @@ class Desk {
     if (misdirected !== undefined) throw misdirected;
     return {
       ...{ names: c.req.param(), query, headers, identities, address },
-      text: async () =>
-        (await readBody(incoming, this.#bodies, HTTP_BODY_BYTES_MAX)).toString('utf8'),
+      text: async () => {
+        const body = await readBody(incoming, this.#bodies, HTTP_BODY_BYTES_MAX);
+        // A client can delay its body until its token has expired or was replaced.
+        await this.#identify(incoming, query);
+        return body.toString('utf8');
+      },
       waiting: async (task) => {
         waits();
         const leave = this.#waiters.enter(incoming.socket, identities);
