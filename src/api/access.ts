@@ -127,7 +127,7 @@ function formerOf({ formerEndsAt }: wire.AccessRule): Pick<TokenRule, 'former'> 
 
 function ruleMessage({ name, rule }: NamedRule): Outgoing<wire.AccessRule> {
   if (rule.kind !== 'token') return { name, ...rule };
-  const { former, ...token } = rule;
+  const { former, resetRevision: _, ...token } = rule;
   return { name, ...token, formerEndsAt: former?.endsAt ?? 0 };
 }
 

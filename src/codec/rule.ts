@@ -34,25 +34,32 @@ const TEXTS = listOf(ANY_TEXT);
 const SECRET = layout<Pick<TokenRule, 'hash' | 'endsAt'>>({ hash: ANY_TEXT, endsAt: COUNT });
 const HAS_FORMER = 1;
 const HAS_TTL = 2;
+const HAS_RESET = 4;
 
 /** One byte says which optional fields follow, so a token without a TTL keeps its earlier bytes. */
 const TOKEN: Field<TokenRule> = {
   write: (writer, token) => {
-    const { roles, former, ttlMs } = token;
+    const { roles, former, ttlMs, resetRevision } = token;
     TEXTS.write(writer, roles);
     SECRET.write(writer, token);
-    writer.u8((former === undefined ? 0 : HAS_FORMER) | (ttlMs === undefined ? 0 : HAS_TTL));
+    writer.u8(
+      (former === undefined ? 0 : HAS_FORMER) |
+        (ttlMs === undefined ? 0 : HAS_TTL) |
+        (resetRevision === undefined ? 0 : HAS_RESET),
+    );
     if (former !== undefined) SECRET.write(writer, former);
     if (ttlMs !== undefined) COUNT.write(writer, ttlMs);
+    if (resetRevision !== undefined) COUNT.write(writer, resetRevision);
   },
   read: (reader) => {
     const token = { kind: 'token', roles: TEXTS.read(reader), ...SECRET.read(reader) } as const;
     const flags = reader.u8();
-    if (flags > (HAS_FORMER | HAS_TTL)) reader.fail('unknown fields of a token');
+    if (flags > (HAS_FORMER | HAS_TTL | HAS_RESET)) reader.fail('unknown fields of a token');
     return {
       ...token,
       ...((flags & HAS_FORMER) !== 0 && { former: SECRET.read(reader) }),
       ...((flags & HAS_TTL) !== 0 && { ttlMs: COUNT.read(reader) }),
+      ...((flags & HAS_RESET) !== 0 && { resetRevision: COUNT.read(reader) }),
     };
   },
 };

@@ -34,7 +34,8 @@ export function lostBy(session: SessionRecord, rights: Rights, time: number): Lo
   if (rights.mode !== 'enforce' || identities.length === 0) return NOTHING;
   // Other sessions have a connection, which is closed when its token is no longer valid.
   const isConnectionless = session.keeping !== undefined || isTtlSessionName(session.secretHash);
-  const isUnauthenticated = isConnectionless && hasInvalidToken(identities, rights, time);
+  const isUnauthenticated =
+    isConnectionless && hasInvalidToken({ identities, revision: session.id }, rights, time);
   if (isUnauthenticated || !rights.isKnown(identities, rootOf(namespace)))
     return { isSession: true, nodes: [...ephemerals] };
   const nodes: NodeRecord[] = [];
@@ -43,14 +44,20 @@ export function lostBy(session: SessionRecord, rights: Rights, time: number): Lo
   return nodes.length === 0 ? NOTHING : { isSession: false, nodes };
 }
 
-/** Whether one of the identities is a token that was revoked, or has expired by `time`. */
+/**
+ * Whether one of the identities, which were authenticated at `revision`, is a token that has since
+ * been revoked or replaced without a transition period, or has expired by `time`.
+ */
 export function hasInvalidToken(
-  identities: readonly string[],
+  { identities, revision }: { readonly identities: readonly string[]; readonly revision: number },
   rights: Rights,
   time: number,
 ): boolean {
-  const isRevoked = (identity: string) =>
-    identity.startsWith(TOKEN) && rights.token(identity.slice(TOKEN.length)) === undefined;
+  const isRevoked = (identity: string): boolean => {
+    if (!identity.startsWith(TOKEN)) return false;
+    const token = rights.token(identity.slice(TOKEN.length));
+    return token === undefined || revision < (token.resetRevision ?? 0);
+  };
   return identities.some(isRevoked) || rights.hasExpiredToken(identities, time);
 }
 

@@ -47,12 +47,17 @@ export interface TokenRule {
   readonly roles: readonly string[];
   /** SHA-256 of the secret part, 64 hex digits: what the cluster holds lets nobody in. */
   readonly hash: string;
-  /** Milliseconds since 1970; 0: never. Judged where its bearer comes in, never when an entry is applied. */
+  /** Milliseconds since 1970; 0: never. Authentication compares it with the member's clock. */
   readonly endsAt: number;
   /** The lifetime that it was created with. Absent if it does not expire, or if that is unknown. */
   readonly ttlMs?: number;
   /** What its bearers showed before: good for a while beside it, so that renewing a token ends nobody's calls. */
   readonly former?: FormerSecret;
+  /**
+   * The revision at which its secret was last replaced without a transition period, while rules
+   * were enforced. Earlier registrations may be a thief's. Only the state machine sets it.
+   */
+  readonly resetRevision?: number;
 }
 
 /** How long before a certificate or a token expires the warnings begin. */

@@ -24,7 +24,8 @@ export function applySetRule(body: SetRule, work: Work): Outcome {
   const { name, rule } = meant;
   const refusal = ruleProblem({ name, rule }, work) ?? lockOut({ name, rule }, work);
   if (refusal !== undefined) return refusal;
-  work.state.rights.set(work.root, { name, rule });
+  const stored = rule.kind === 'token' ? withResetRevision(name, rule, work) : rule;
+  work.state.rights.set(work.root, { name, rule: stored });
   work.audit('access', subjectOf(rule, name), body);
   return DONE;
 }
@@ -72,6 +73,16 @@ function afterFormer({ former, ...rule }: TokenRule, known: TokenRule | undefine
   if (known.hash === rule.hash) return { ...rule, ...(known.former && { former: known.former }) };
   const endsAt = known.endsAt === 0 ? former.endsAt : Math.min(former.endsAt, known.endsAt);
   return { ...rule, former: { hash: known.hash, endsAt } };
+}
+
+/** Notes a replacement that ends the former secret at once. Any other change keeps the last one. */
+function withResetRevision(name: string, rule: TokenRule, work: Work): TokenRule {
+  const { rights } = work.state;
+  const known = rights.own(work.root, name);
+  if (known === undefined) return rule;
+  const isReset = known.hash !== rule.hash && rule.former === undefined;
+  const resetRevision = isReset && rights.mode === 'enforce' ? work.revision : known.resetRevision;
+  return resetRevision === undefined ? rule : { ...rule, resetRevision };
 }
 
 /** The name of a token of this namespace; undefined: it is somebody else, or all whose names begin so. */

@@ -72,10 +72,10 @@ function beginSuspect(
   const { identities } = state.ownerOf(node)!;
   if (!isInstance(node) || !state.suspects.hasRoom(node)) return undefined;
   if (suspectTimeoutOf(decodeSettings(node.parent!.data)?.fields ?? {}) === 0) return undefined;
-  if (!isStillAuthorized({ path, identities }, work)) return undefined;
+  const claimRevision = asRevision(Math.max(node.createRevision, node.stat.incarnation));
+  if (!isStillAuthorized({ path, identities, claimRevision }, work)) return undefined;
   const marked = suspectData(data, { source });
   if (marked === undefined) return undefined;
-  const claimRevision = asRevision(Math.max(node.createRevision, node.stat.incarnation));
   const acl = access.entries;
   const row = { path, source, revision, time, timeoutMs, claimRevision, data, acl, identities };
   state.suspects.add({ table: 'suspect', ...row });
@@ -84,10 +84,10 @@ function beginSuspect(
 
 /** A registration that timed out because its token was revoked or has expired is no suspect. */
 function isStillAuthorized(
-  { path, identities }: Pick<SuspectRow, 'path' | 'identities'>,
+  { path, identities, claimRevision }: Pick<SuspectRow, 'path' | 'identities' | 'claimRevision'>,
   { state: { rights }, time }: Work,
 ): boolean {
-  if (hasInvalidToken(identities, rights, time)) return false;
+  if (hasInvalidToken({ identities, revision: claimRevision }, rights, time)) return false;
   return rights.mode !== 'enforce' || identities.length === 0 || mayKeep(path, identities, rights);
 }
 

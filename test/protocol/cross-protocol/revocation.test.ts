@@ -1,6 +1,7 @@
 /** How soon instances leave after their registrant has lost access, for every way to register. */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
+import { request } from 'node:http';
 import { Metadata } from '@grpc/grpc-js';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Mirror } from '../../../src/cli/mirror/mirror.js';
@@ -24,6 +25,7 @@ const service = 'web';
 const WEB = { service, id: 'a', address: '10.0.0.1', port: 80 };
 const ZOOKEEPER_USER = `digest:web:${createHash('sha1').update('web:secret').digest('base64')}`;
 const EPHEMERAL = 1;
+const HOUR_MS = 3_600_000;
 const FORCED = { acceptLosses: true };
 
 async function setUp(roles = ['registrar']) {
@@ -213,13 +215,22 @@ describe.each(Object.entries(WITHOUT_CONNECTION))('%s: the instance leaves', (_,
     await expectGone(context);
   });
 
+  test('when its token is replaced without a transition period', async () => {
+    const context = await setUp();
+    await register(context);
+    await context.untilUp();
+    await context.access.createToken('web', { roles: ['registrar'] });
+    await expectGone(context);
+  });
+
   test('when its token expires, and not before', async () => {
     const context = await setUp();
     const { time, access } = context;
     await register(context);
     await context.untilUp();
     const endsAt = time.wallMs() + 10_000;
-    await access.createToken('web', { roles: ['registrar'], ttlMs: endsAt - Date.now() });
+    const ttlMs = endsAt - Date.now();
+    await access.createToken('web', { roles: ['registrar'], ttlMs, formerMs: HOUR_MS });
     await time.advance(5_000);
     expect(await context.instances()).toHaveLength(1);
     await time.advance(endsAt - time.wallMs());
@@ -227,6 +238,77 @@ describe.each(Object.entries(WITHOUT_CONNECTION))('%s: the instance leaves', (_,
     const departures = await context.admin.admin.departures(service);
     expect(departures.at(-1)).toMatchObject({ why: TOKEN_EXPIRED });
   });
+});
+
+test('a checked instance of the new secret of a leaked token survives a later rotation', async () => {
+  const context = await setUp();
+  const { access, time, instances } = context;
+  const token = await access.createToken('web', { roles: ['registrar'] });
+  await consulChecked('HTTP')({ ...context, token });
+  await context.untilUp();
+  await access.createToken('web', { roles: ['registrar'], formerMs: 1 });
+  await time.advance(2 * GOAL_MS);
+  expect(await instances()).toMatchObject([{ state: 'UP' }]);
+});
+
+test('an unlisted suspect of a leaked token is not listed again, even after a rotation', async () => {
+  const context = await setUp();
+  const { admin, access, time, instances, advanceUntil } = context;
+  await admin.admin.setService(service, { minimumHealthy: 50 });
+  const others = await Promise.all(
+    ['b', 'c'].map((id) => admin.register(service, { address: '10.0.0.2', port: 80 }, { id })),
+  );
+  await rest(context, { ttlMs: 2_000 });
+  await advanceUntil(async () => (await instances()).length === 2);
+  await access.createToken('web', { roles: ['registrar'] });
+  await access.createToken('web', { roles: ['registrar'], formerMs: HOUR_MS });
+  await time.advanceUntil(Promise.all(others.map((other) => other.close())));
+  await time.advance(GOAL_MS);
+  expect(await instances()).toEqual([]);
+});
+
+test('a Consul registration is refused if its token is replaced before its body arrives', async () => {
+  const { at, token, access, instances } = await setUp();
+  const headers = { 'x-consul-token': token, expect: '100-continue' };
+  const url = `http://${at.consul}/v1/agent/service/register`;
+  const pending = request(url, { method: 'PUT', headers, agent: false });
+  await once(pending, 'continue');
+  await access.createToken('web', { roles: ['registrar'] });
+  pending.end(JSON.stringify({ Name: service, Port: 80, Check: { TCP: '127.0.0.1:1' } }));
+  const [response] = await once(pending, 'response');
+  expect(response.resume().statusCode).toBe(403);
+  expect(await instances()).toEqual([]);
+});
+
+test('a checked instance stays exactly until its token expires, after the clock was far ahead', async () => {
+  const context = await setUp();
+  const { admin, access, time, instances } = context;
+  const token = await access.createToken('web', { roles: ['registrar'], ttlMs: 30_000 });
+  // The timestamps of the log never go back, so they stay ahead after the clock is corrected.
+  const wrongClock = vi.spyOn(time, 'wallMs').mockReturnValue(time.wallMs() + 2 * HOUR_MS);
+  await admin.put('/written', 'x');
+  await time.advance(500);
+  wrongClock.mockRestore();
+  await consulChecked('HTTP')({ ...context, token });
+  await context.untilUp();
+  await access.setRole('unrelated', ['read /config']);
+  await time.advance(GOAL_MS);
+  expect(await instances()).toMatchObject([{ state: 'UP' }]);
+  await time.advance(30_000);
+  expect(await instances()).toEqual([]);
+});
+
+test('a checked instance leaves when its token expires, after the clock was set back', async () => {
+  const context = await setUp();
+  const { access, time, instances } = context;
+  const token = await access.createToken('web', { roles: ['registrar'], ttlMs: 30_000 });
+  const wrongClock = vi.spyOn(time, 'wallMs').mockReturnValue(time.wallMs() + HOUR_MS);
+  await time.advance(500);
+  wrongClock.mockRestore();
+  await consulChecked('HTTP')({ ...context, token });
+  await context.untilUp();
+  await time.advance(30_000 + GOAL_MS);
+  expect(await instances()).toEqual([]);
 });
 
 test('a checked instance leaves with its token even if all token names have the role', async () => {
