@@ -149,7 +149,9 @@ async function mirror({ at, token }: Context): Promise<void> {
   });
 }
 
-async function zookeeper({ at }: Context): Promise<void> {
+async function zookeeper({ at, time }: Context): Promise<void> {
+  // The first tick after a change of rules closes connections that have not authenticated yet.
+  await time.advance(1_000);
   const talk = await Talk.begin(at.zookeeper);
   onTestFinished(() => talk.close());
   await talk.do(...auth('digest', 'web:secret'));
