@@ -205,6 +205,8 @@ test('HAProxy keeps a user at his version, until that has no users', async (cont
   const haproxy = spawn('haproxy', ['-W', '-db', '-f', at('main.cfg'), '-f', at('web.cfg')], {
     env,
   });
+  let log = '';
+  haproxy.stderr.on('data', (chunk) => (log += chunk));
   onTestFinished(async () => {
     if (haproxy.kill('SIGTERM')) await once(haproxy, 'exit');
   });
@@ -225,6 +227,8 @@ test('HAProxy keeps a user at his version, until that has no users', async (cont
   );
   // The signal would end an HAProxy that has not started yet.
   processes.start('render', place, '--exec', `kill -USR2 ${haproxy.pid}`);
+  // HAProxy ignores the signal while it reloads, so the next change must come after that.
+  await until(() => log.split('Loading success').length > 2, 'HAProxy has reloaded');
   const users = await Promise.all(Array.from({ length: 20 }, () => ask()));
   expect(new Set(users.map(({ version }) => version))).toEqual(new Set(['7', '8']));
   for (const { cookie, version } of users) expect((await ask(cookie)).version).toBe(version);
