@@ -101,7 +101,9 @@ function describeSum(sum: ServiceCalls): string {
 
 function describeFailures({ requests, failures }: CallFigures): string {
   if (failures === 0) return '0';
-  return `${failures} (${((100 * failures) / requests).toPrecision(2)}%)`;
+  // `toPrecision` alone prints 100 as 1.0e+2.
+  const percent = Number(((100 * failures) / requests).toPrecision(2));
+  return `${failures} (${percent}%)`;
 }
 
 function describeMs(ms: number): string {

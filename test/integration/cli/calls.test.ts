@@ -1,0 +1,23 @@
+/** The table of `rollcall calls`. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { createProgram } from '../../../src/cli/program.js';
+import { startTestCluster } from '../../../src/testing/index.js';
+
+test('`calls` shows 100% for an instance whose calls all failed', async () => {
+  await using cluster = await startTestCluster();
+  const [server, caller] = [cluster.connect(), cluster.connect()];
+  await server.register('web', { port: 80, address: '10.0.0.1' });
+  const web = await caller.discover('web').ready();
+  web.acquire().report('error');
+  await caller.close();
+  await expect
+    .poll(() => server.calls('web'), { timeout: 10_000 })
+    .toMatchObject({ services: [{ failures: 1 }] });
+
+  const output = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => void vi.restoreAllMocks());
+  const words = ['calls', 'web', '--endpoints', cluster.members[0]!.endpoint];
+  await (await createProgram(words)).parseAsync(words, { from: 'user' });
+  expect(output.mock.calls.join('')).toContain('1 (100%)');
+});
