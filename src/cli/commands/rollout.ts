@@ -273,9 +273,10 @@ function tellEnd(service: string, rollout: Rollout | undefined): void {
       `see \`rollcall split ${service}\``,
     );
   if (rollout.state === 'done') return say(rollout);
+  const results = `\`rollcall calls ${service}\` shows the results of each instance`;
   throw new Failure(
     `${service}: ${describeRollout(rollout)}`,
-    `\`rollcall calls ${service}\` shows the results of each instance`,
+    rollout.requiresVerify ? `see the output of the --verify command; ${results}` : results,
   );
 }
 
