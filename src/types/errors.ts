@@ -79,6 +79,7 @@ export const ERROR_REASONS = [
   // Sent by a member.
   'TLS_REQUIRED',
   'TOKEN_EXPIRED',
+  'HOST_NOT_ALLOWED',
   'CLIENT_CERTIFICATE_EXPIRED',
   'ISSUER_KEYS_UNAVAILABLE',
   // Detected by the client.

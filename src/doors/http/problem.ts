@@ -23,6 +23,7 @@ const STATUS: Partial<Record<ErrorCode, Status>> = {
 };
 
 const AGAIN = 'ask again in a moment, or another member';
+const ALLOW_HOST = 'see "Host names" in docs/access.md';
 /** What to do, where the text does not say it itself. */
 const REMEDIES: Partial<Record<ErrorCode, string>> = {
   INVALID_ARGUMENT: 'see what there is in /api/v1/openapi.json',
@@ -57,7 +58,8 @@ export interface Problem {
 export function problemOf(error: RollcallError, as?: Status): Problem {
   const { code, reason, outcome, retryable } = error;
   const status = as ?? STATUS[code] ?? 500;
-  const remedy = REMEDIES[code] ?? (retryable ? AGAIN : 'see docs/errors.md');
+  const specific = reason === 'HOST_NOT_ALLOWED' ? ALLOW_HOST : undefined;
+  const remedy = specific ?? REMEDIES[code] ?? (retryable ? AGAIN : 'see docs/errors.md');
   const detail = plainText(error);
   return {
     status,

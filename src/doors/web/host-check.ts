@@ -38,7 +38,7 @@ export class HostCheck {
     const refusal = { peer: originOf(socket), problem };
     if (this.#refusals.isNews(refusal, time.nowMs()))
       logger.warn({ event: 'client.refused', ...refusal }, `refused a client: ${problem}`);
-    return new RollcallError('DENIED', problem);
+    return new RollcallError('DENIED', problem, { reason: 'HOST_NOT_ALLOWED' });
   }
 
   #isAllowed(name: string): boolean {

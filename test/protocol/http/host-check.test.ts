@@ -65,6 +65,15 @@ describe.each(['open', 'enforce'] as const)('in mode %s', (mode) => {
   });
 });
 
+test('the problem document of a refused host name has a reason, and suggests no role', async () => {
+  const { body } = await get(HTTP, '/api/v1/services', { host: FOREIGN });
+  expect(JSON.parse(body)).toMatchObject({
+    code: 'DENIED',
+    reason: 'HOST_NOT_ALLOWED',
+    remedy: expect.not.stringContaining('role'),
+  });
+});
+
 test('a refused host name is logged with the flag that allows it', async () => {
   await get(EUREKA, '/eureka/apps', { host: FOREIGN });
   expect(warnings).toContainEqual(expect.stringMatching(/other\.example.*--allowed-hosts/));
