@@ -87,7 +87,10 @@ export function encodeInstance(spec: InstanceSpec): Uint8Array {
 export type SuspectMark =
   /** It is a listed suspect, because this timed out. */
   | { readonly source: 'session' | 'probe' }
-  /** Its probe timed out, and it is not served. The data differs from that of a failed probe. */
+  /**
+   * A probe timed out, and the suspect is not served. `timedOut` is added to the JSON, so that a
+   * later failed probe changes the node and thereby ends the suspect.
+   */
   | { readonly state: 'DOWN' };
 
 /** Returns undefined if the data holds no instance, or would grow beyond the size of a node. */

@@ -263,7 +263,10 @@ export interface UpdateSuspect {
   readonly action: 'list' | 'unlist' | 'end';
 }
 
-/** In the session of an instance: a member's probe of it got no response. A no-op unless it is healthy. */
+/**
+ * Reports that a member's probe of an instance got no response. It is sent in the instance's
+ * session, and makes a healthy instance a suspect. For any other instance it is a no-op.
+ */
 export interface ReportTimeout {
   readonly kind: 'reportTimeout';
   readonly service: string;

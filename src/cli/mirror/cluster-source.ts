@@ -9,7 +9,7 @@ import { type ReadList, RollNodes, type Source } from './source.js';
 /** A change of leaders, or a busy machine, is no news. */
 const STALE_MS_MAX = 5_000;
 
-/** A copy cannot be a suspect, so one that is served as a last resort is copied as DOWN. */
+/** Copies a suspect as DOWN. A registration has no suspect flag, so UP would mean healthy. */
 const toCopy = madeOnce(
   (instance: Instance): InstanceSpec =>
     shownState(instance) === 'SUSPECT' ? { ...instance, state: 'DOWN' } : instance,

@@ -37,7 +37,7 @@ const READS_PER_SERVICE = 8;
 /** A result that took this many reads is used for `PAUSE_MS`, and a larger one in proportion. */
 const READS_PER_PAUSE = 2_000;
 const PAUSE_MS = 100;
-/** A service without a change waits this many of its pauses longer. */
+/** An unchanged service is evaluated after `EVALUATE_EVERY_MS` plus this multiple of its pause. */
 const IDLE_PAUSES = 10;
 /** An expiry that has made no suspect after this long never will: the session has survived. */
 const PROPOSAL_MS_MAX = 30_000;

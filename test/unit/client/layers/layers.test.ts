@@ -160,7 +160,7 @@ const anyTerms: fc.Arbitrary<LayerTerms> = fc.record({
   overprovisioning: fc.constantFrom(100, 140, 1_000),
 });
 
-test('somebody is picked while there is an endpoint, each once, and with a weight that can be used', () => {
+test('any endpoint yields a non-empty selection without duplicates and with valid weights', () => {
   fc.assert(
     fc.property(anyCandidates, anyTerms, (candidates, terms) => {
       const { picks, spare, isPanic } = choose(candidates, terms);
