@@ -15,18 +15,18 @@ import {
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { bundleCommand, bundleLibrary } from './bundle.mjs';
-import { bundlePage } from './page.mjs';
 import { reachableFrom } from './reachable.mjs';
 import { buildIsCurrent, listFiles, root, sourcesFingerprint, stampFile } from './staleness.mjs';
+import { bundlePage } from './ui.mjs';
 
 const BUILT = /(\.d\.ts|\.js)(\.map)?$/;
 const BUNDLED = /^dist\/(command|library|page)\//;
 /** Browsers run it: it is bundled from its sources, and nothing else imports it. */
-const isOfPage = (file) => file.startsWith('src/page/');
+const isOfPage = (file) => file.startsWith('src/ui/');
 
 const LIBRARY = join(root, 'dist', 'library');
 
-const PROJECTS = ['tsconfig.json', 'tsconfig.library.json', 'src/page/tsconfig.json'];
+const PROJECTS = ['tsconfig.json', 'tsconfig.library.json', 'src/ui/tsconfig.json'];
 
 /** Throws when the sources do not compile. */
 export async function build() {

@@ -15,7 +15,7 @@ const LIBRARY = join(root, 'dist', 'library');
 /** What is started by its path: the command, and what it starts itself, beside it. */
 const STARTED = {
   main: 'cli/main.js',
-  thread: 'cli/bench/thread.js',
+  thread: 'cli/commands/bench/thread.js',
   'web-server': 'cli/demo/web-server.js',
 };
 

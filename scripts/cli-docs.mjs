@@ -1,5 +1,5 @@
 /**
- * docs/cli.md, generated from the commands themselves, so that it never says what is not so.
+ * docs/reference/cli.md, generated from the commands themselves, so that it never says what is not so.
  * `node scripts/cli-docs.mjs` prints it, `--write` writes it; a test compares. Needs the built package.
  */
 import { writeFileSync } from 'node:fs';
@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { root } from './staleness.mjs';
 
-export const CLI_DOCS = join('docs', 'cli.md');
+export const CLI_DOCS = join('docs', 'reference', 'cli.md');
 
 const HEAD = `# The command line
 

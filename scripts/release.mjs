@@ -1,6 +1,6 @@
 /**
  * Makes what a release consists of, in one folder: `npm run release [-- --out FOLDER]`. It publishes nothing; its last line is the
- * command that does. docs/releasing.md says what each file is for.
+ * command that does. docs/internals/releasing.md says what each file is for.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

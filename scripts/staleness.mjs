@@ -38,7 +38,7 @@ export function sourcesFingerprint() {
   const hash = createHash('sha256');
   const settings = [
     ...['package.json', 'tsconfig.json', 'tsconfig.library.json'],
-    ...['scripts/bundle.mjs', 'scripts/page.mjs'],
+    ...['scripts/bundle.mjs', 'scripts/ui.mjs'],
   ];
   for (const file of [...settings, ...listFiles('src')]) {
     hash

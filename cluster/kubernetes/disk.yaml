@@ -1,4 +1,4 @@
-# The disk of a member that does not run, to recover or to restore a cluster on it: see docs/runbook.md.
+# The disk of a member that does not run, to recover or to restore a cluster on it: see docs/operations/runbook.md.
 # kubectl scale statefulset rollcall --replicas 0 && kubectl apply -f disk.yaml
 apiVersion: v1
 kind: Pod

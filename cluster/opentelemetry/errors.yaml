@@ -1,5 +1,5 @@
 # The OpenTelemetry collector takes warnings and errors out of the members' logs and gives them to whatever takes OTLP: Sentry,
-# Grafana, Honeycomb and others. `event` names what happened, and stays the same from version to version (docs/diagnosis.md).
+# Grafana, Honeycomb and others. `event` names what happened, and stays the same from version to version (docs/operations/diagnosis.md).
 # It needs a build with the parts named here, as `otelcol-contrib` is, and runs on each machine that has a member.
 receivers:
   # Of systemd. In containers `filelog` and its operator `container` take the place of it, and what follows stays.

@@ -1,5 +1,5 @@
 # For compose.yaml. Elsewhere: your own targets; with certificates `scheme: https` and their `ca_file`; once rules are enforced
-# a token as well (docs/access.md, "Without a role").
+# a token as well (docs/operations/access-control.md, "Without a role").
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -32,7 +32,7 @@ scrape_configs:
         regex: (.+):\d+
         target_label: __address__
         replacement: $1:9100
-  # Callers that use `rollcall/metrics` (docs/balancing.md): add yours, and the dashboards show which of them fail.
+  # Callers that use `rollcall/metrics` (docs/guides/balancing.md): add yours, and the dashboards show which of them fail.
   - job_name: callers
     static_configs:
       - targets: []

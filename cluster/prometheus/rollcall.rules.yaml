@@ -2,7 +2,7 @@
 #   page    act_now begins with Yes
 #   ticket  act_now begins with No, hurts_users with Yes or Soon
 #   info    both begin with No
-# What to do stands in docs/runbook.md, in the section that `runbook` names.
+# What to do stands in docs/operations/runbook.md, in the section that `runbook` names.
 #
 # Members are scraped as job="rollcall". Who has several clusters gives each its own label `cluster`.
 # Every member knows the facts of the whole cluster: take the highest answer, never the sum. Only calls are counted at one member each.
@@ -17,7 +17,7 @@ groups:
       - record: rollcall:members_missing
         expr: min by (cluster) (rollcall_members_missing{job="rollcall"} unless rollcall:cut_off)
       # The health that the members evaluated, as the UI and the CLI show it. The service alerts only
-      # add how long a reason must last. docs/metrics.md lists the reasons.
+      # add how long a reason must last. docs/reference/metrics.md lists the reasons.
       - record: rollcall:service_health
         expr: |
           max by (cluster, service, status, reason) (
@@ -120,7 +120,7 @@ groups:
           hurts_users: "Yes: servers that start get no requests, and those that die still get some."
           act_now: "Yes: start the members that are missing."
           first_step: "`rollcall status` says which members answer. Start the others, each on its own disk."
-          runbook: docs/runbook.md#rollcallnoquorum
+          runbook: docs/operations/runbook.md#rollcallnoquorum
 
       - alert: RollcallServiceGone
         # After a restore, all instances are suspects for a minute, so that reason must last for two.
@@ -141,7 +141,7 @@ groups:
           hurts_users: "Yes: the remaining instances, if any, carry the whole load."
           act_now: "Yes: find out what the lost ones have in common, and bring it back."
           first_step: "`rollcall events --since 15m` shows who left together, and what they share."
-          runbook: docs/runbook.md#rollcallservicegone
+          runbook: docs/operations/runbook.md#rollcallservicegone
 
       - alert: RollcallServiceFails
         expr: max by (cluster, service) (rollcall:service_health{reason="calls_failing"})
@@ -153,7 +153,7 @@ groups:
           hurts_users: "Yes: what fails is called for somebody."
           act_now: "Yes: callers avoid what fails alone, so this is more than one bad instance."
           first_step: "`rollcall calls {{ $labels.service }}` shows whether all instances fail, or some."
-          runbook: docs/runbook.md#rollcallservicefails
+          runbook: docs/operations/runbook.md#rollcallservicefails
 
       - alert: RollcallServiceSlow
         # What takes long every day is as it is to be, and below a second nobody has to get up.
@@ -169,7 +169,7 @@ groups:
           hurts_users: "Yes: they wait."
           act_now: "Yes: it has lasted for ten minutes, and callers that wait hold up their own."
           first_step: "`rollcall calls {{ $labels.service }}` shows whether all instances are slow, or some."
-          runbook: docs/runbook.md#rollcallserviceslow
+          runbook: docs/operations/runbook.md#rollcallserviceslow
 
       - alert: RollcallServiceSuspect
         # After a restore all are suspects for a minute.
@@ -184,7 +184,7 @@ groups:
           hurts_users: "Soon: calls to a suspect fail if it is dead, and it is removed even if it is alive."
           act_now: "No: suspects that callers can reach still work. RollcallServiceGone pages if most instances are affected."
           first_step: "`rollcall events --since 15m` shows what they share."
-          runbook: docs/runbook.md#rollcallservicesuspect
+          runbook: docs/operations/runbook.md#rollcallservicesuspect
 
       - alert: RollcallServiceShort
         expr: max by (cluster, service) (rollcall:service_health{reason=~"below_expected|not_ready"})
@@ -196,7 +196,7 @@ groups:
           hurts_users: "Soon: the others carry their load."
           act_now: "No: at least half are UP, or the instances were drained or are still starting."
           first_step: "`rollcall why {{ $labels.service }}` says who left, when and why."
-          runbook: docs/runbook.md#rollcallserviceshort
+          runbook: docs/operations/runbook.md#rollcallserviceshort
 
       - alert: RollcallNoSpareMember
         # A cluster of one never has a spare: its operator has chosen that.
@@ -209,7 +209,7 @@ groups:
           hurts_users: "Soon: with the next loss nobody can join or leave the roll."
           act_now: "No: everything works. Do it today, and stop no other member before."
           first_step: "`rollcall status` names the member that is missing. Start it again."
-          runbook: docs/runbook.md#rollcallnosparemember
+          runbook: docs/operations/runbook.md#rollcallnosparemember
 
       - alert: RollcallMemberMissing
         # While changes stop, or would with the next loss, the alarms above say so.
@@ -222,7 +222,7 @@ groups:
           hurts_users: "Soon: when more members are lost."
           act_now: "No: the next loss stops nothing."
           first_step: "`rollcall status` names the member that is missing. Start it again."
-          runbook: docs/runbook.md#rollcallmembermissing
+          runbook: docs/operations/runbook.md#rollcallmembermissing
 
       - alert: RollcallCallersBehind
         expr: sum by (cluster, state) (rollcall_callers{job="rollcall", state!="current"}) > 0
@@ -234,7 +234,7 @@ groups:
           hurts_users: "Soon: they call instances that are gone, and none that are new."
           act_now: "No: the SDK avoids instances that do not answer."
           first_step: "`rollcall services callers` names them, and the member that each is connected to."
-          runbook: docs/runbook.md#rollcallcallersbehind
+          runbook: docs/operations/runbook.md#rollcallcallersbehind
 
       - alert: RollcallNearLimit
         expr: rollcall:limit_used > 0.8
@@ -246,7 +246,7 @@ groups:
           hurts_users: "Soon: when the limit is reached."
           act_now: "No: there is still some room."
           first_step: "Look up the limit ({{ $labels.limit }}) in the runbook."
-          runbook: docs/runbook.md#rollcallnearlimit
+          runbook: docs/operations/runbook.md#rollcallnearlimit
 
       - alert: RollcallStateDiffers
         expr: max by (cluster) (increase(rollcall_digest_mismatches_total{job="rollcall"}[15m])) > 0
@@ -257,7 +257,7 @@ groups:
           hurts_users: "Soon: whatever damaged its memory or disk may do so again."
           act_now: "No: what is wrong is served to nobody."
           first_step: "Look for `the state differs` in the logs of the members: the odd one says it. Test its memory and disk."
-          runbook: docs/runbook.md#rollcallstatediffers
+          runbook: docs/operations/runbook.md#rollcallstatediffers
 
       - alert: RollcallCertificateEnds
         expr: |
@@ -271,10 +271,10 @@ groups:
           hurts_users: "Soon: once it has ended, neither members nor clients can connect to this member."
           act_now: "No: renew it this week."
           first_step: "`rollcall cert member NAME --renew`, then copy the files over the old ones."
-          runbook: docs/runbook.md#rollcallcertificateends
+          runbook: docs/operations/runbook.md#rollcallcertificateends
 
       - alert: RollcallTokenExpires
-        # Members decide which tokens count: docs/access.md, "Tokens that expire".
+        # Members decide which tokens count: docs/operations/access-control.md, "Tokens that expire".
         expr: max by (cluster) (rollcall_access_tokens_expiring{job="rollcall"}) > 0
         for: 1m
         labels: { severity: ticket }
@@ -284,7 +284,7 @@ groups:
           hurts_users: "Soon: once it has expired, its clients are rejected and its instances leave the list."
           act_now: "No: rotate it before the time that `rollcall status` shows."
           first_step: "`rollcall status`, as an admin, names the tokens. Rotate each with `rollcall access token create NAME --replace`."
-          runbook: docs/runbook.md#rollcalltokenexpires
+          runbook: docs/operations/runbook.md#rollcalltokenexpires
 
       - alert: RollcallBackupOld
         # The newest backup of any member counts.
@@ -298,7 +298,7 @@ groups:
           hurts_users: "Soon: if all disks are lost, so are the changes since the last backup."
           act_now: "No: the members have everything."
           first_step: "Look for `no backup was taken` in the logs: the reason stands beside it."
-          runbook: docs/runbook.md#rollcallbackupold
+          runbook: docs/operations/runbook.md#rollcallbackupold
 
       - alert: RollcallLeaderUnsteady
         expr: rollcall:elections - (rollcall:members_started or 0 * rollcall:elections) >= 3
@@ -309,7 +309,7 @@ groups:
           hurts_users: "No: nobody left the roll for it."
           act_now: "No: but something disturbs the leaders."
           first_step: "`rollcall doctor` looks at disks, processors and the ways between the members."
-          runbook: docs/runbook.md#rollcallleaderunsteady
+          runbook: docs/operations/runbook.md#rollcallleaderunsteady
 
       - alert: RollcallWatchdog
         expr: vector(1)
@@ -320,4 +320,4 @@ groups:
           hurts_users: "No: this says that monitoring works."
           act_now: "No: only when it stays away."
           first_step: "When it stays away: is Prometheus up, and does Alertmanager reach the outside?"
-          runbook: docs/runbook.md#rollcallwatchdog
+          runbook: docs/operations/runbook.md#rollcallwatchdog

@@ -94,15 +94,16 @@ const LOAD_LEVEL = `
 const CHANGES = {
   '/dist/cli/main.js': asFunction,
   '/dist/cli/demo/web-server.js': asFunction,
-  '/dist/cli/bench/thread.js': asFunction,
-  '/dist/cli/bench/crew.js': (code) =>
+  '/dist/cli/commands/bench/thread.js': asFunction,
+  '/dist/cli/commands/bench/worker-pool.js': (code) =>
     `import { getAsset } from 'node:sea';\n${replaced(
       code,
       "new Worker(new URL('./thread.js', import.meta.url), { workerData })",
       `new Worker(getAsset('${THREAD}', 'utf8'), { workerData, eval: true })`,
     )}`,
-  '/dist/doors/http/page/files.js': (code) => replaced(code, 'node:fs/promises', 'own:files'),
-  '/dist/doors/http/routes/openapi.js': (code) => replaced(code, 'node:fs/promises', 'own:files'),
+  '/dist/protocols/http/ui/files.js': (code) => replaced(code, 'node:fs/promises', 'own:files'),
+  '/dist/protocols/http/routes/openapi.js': (code) =>
+    replaced(code, 'node:fs/promises', 'own:files'),
   '/classic-level/binding.js': () => LOAD_LEVEL,
   '/grpc-health-check/build/src/health.js': (code) =>
     replaced(
@@ -179,7 +180,7 @@ export function notInOneFile(node = process.execPath) {
 export async function buildOneFile(folder, version, node = process.execPath) {
   const work = mkdtempSync(join(tmpdir(), 'rollcall-one-file-'));
   try {
-    const names = [...listFiles('dist/page'), ...listFiles('proto/rollcall/v1')];
+    const names = [...listFiles('dist/ui'), ...listFiles('proto/rollcall/v1')];
     const program = join(work, PROGRAM);
     await bundle(ENTRY, program, names);
     await bundle(join(COMMAND, 'bench', THREAD), join(work, THREAD), names);

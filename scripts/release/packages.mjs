@@ -14,7 +14,11 @@ const CLIENT = join(root, 'scripts', 'release', 'client');
 /** What a developer of this repository needs, and nobody who installs the package. */
 const OURS = ['scripts', 'devDependencies', 'overrides', 'allowScripts'];
 const MEMBERS_ONLY = ['./testing'];
-const CLIENT_DOCS = ['docs/sdk.md', 'docs/balancing.md', 'docs/integrations.md'];
+const CLIENT_DOCS = [
+  'docs/guides/sdk.md',
+  'docs/guides/balancing.md',
+  'docs/guides/integrations.md',
+];
 
 const readJson = (path) => JSON.parse(readFileSync(path, 'utf8'));
 

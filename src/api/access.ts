@@ -1,7 +1,6 @@
 /** The operations on the rules of who may do what. */
 import type * as wire from '../gen/index.js';
-import type { Outgoing } from '../rpc/shapes.js';
-import type { Accepted } from '../server/service.js';
+import { unreachable } from '../lib/assert.js';
 import {
   ACCESS_MODES,
   type NamedRule,
@@ -9,11 +8,12 @@ import {
   type Rule,
   type TokenRule,
   VERBS,
-} from '../types/access.js';
-import { unreachable } from '../types/assert.js';
-import type { RemoveRule, SetRule } from '../types/command.js';
-import { invalid, type RollcallError } from '../types/errors.js';
-import { pathProblem } from '../types/path.js';
+} from '../model/access.js';
+import type { RemoveRule, SetRule } from '../model/command.js';
+import { invalid, type RollcallError } from '../model/errors.js';
+import { pathProblem } from '../model/path.js';
+import type { Outgoing } from '../rpc/message-types.js';
+import type { Accepted } from '../server/service.js';
 import {
   type Asked,
   done,

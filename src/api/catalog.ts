@@ -1,18 +1,19 @@
 /** The operations on services and their instances: the roll read and changed, settings, overrides and departures. */
+
+import { instancesOf } from '../catalog/filter.js';
 import { validateBody } from '../codec/command.js';
 import { instanceAt } from '../codec/instance.js';
 import { encodeSettings, settingsProblem } from '../codec/settings.js';
 import type * as wire from '../gen/index.js';
-import { instancesOf } from '../roll/filter.js';
+import { ANY_VERSION, type SetSettings } from '../model/command.js';
+import { invalid, RollcallError } from '../model/errors.js';
+import { asRevision } from '../model/ids.js';
+import type { Instance, InstanceFilter, InstanceSpec, InstanceState } from '../model/instance.js';
+import type { Creation } from '../model/node.js';
+import { nameProblem } from '../model/path.js';
+import type { ServiceSettings } from '../model/settings.js';
 import { instanceMessage, settingsMessage, stateFrom, stateNumber } from '../rpc/convert.js';
 import type { Service } from '../server/service.js';
-import { ANY_VERSION, type SetSettings } from '../types/command.js';
-import { invalid, RollcallError } from '../types/errors.js';
-import { asRevision } from '../types/ids.js';
-import type { Instance, InstanceFilter, InstanceSpec, InstanceState } from '../types/instance.js';
-import type { Creation } from '../types/node.js';
-import { nameProblem } from '../types/path.js';
-import type { ServiceSettings } from '../types/settings.js';
 import {
   change,
   done,

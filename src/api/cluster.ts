@@ -1,9 +1,9 @@
 /** The operations on the cluster as a whole: what operators did, and namespaces. */
 import type * as wire from '../gen/index.js';
-import { asRevision } from '../types/ids.js';
-import { PAGE_BYTES_MAX } from '../types/limits.js';
-import { DEFAULT_NAMESPACE } from '../types/namespace.js';
-import type { ShownAct } from '../types/record.js';
+import type { ShownAct } from '../model/audit-records.js';
+import { asRevision } from '../model/ids.js';
+import { PAGE_BYTES_MAX } from '../model/limits.js';
+import { DEFAULT_NAMESPACE } from '../model/namespace.js';
 import { change, done, type OperationsOf, read } from './operation.js';
 
 /** Of texts; the numbers beside them are a few bytes each. */

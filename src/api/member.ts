@@ -4,27 +4,27 @@
  */
 
 import type * as wire from '../gen/index.js';
-import { wholeMs } from '../rpc/convert.js';
-import type { Method, Outgoing } from '../rpc/shapes.js';
-import type { DoorContext, DoorTls, Examining } from '../server/door.js';
-import type { Service } from '../server/service.js';
-import type { Verb } from '../types/access.js';
-import { invalid, RollcallError } from '../types/errors.js';
-import type { Examination } from '../types/examination.js';
+import type { Verb } from '../model/access.js';
+import type { ClusterEvent, CrowdEvent } from '../model/cluster-events.js';
+import type { Examination } from '../model/diagnostics.js';
+import { invalid, RollcallError } from '../model/errors.js';
 import {
   LARGEST_NODES_MAX,
   PAGE_BYTES_MAX,
   PAGE_NODES_MAX,
   TEXT_BYTES_MAX,
-} from '../types/limits.js';
-import { MEMBER_ACTIONS, type MembershipRequest } from '../types/membership.js';
-import { HIDDEN_COUNTS, rootFor } from '../types/namespace.js';
-import { ROOT } from '../types/path.js';
-import type { ClusterEvent, CrowdEvent } from '../types/timeline.js';
-import { callsFor } from './calls.js';
+} from '../model/limits.js';
+import { MEMBER_ACTIONS, type MembershipRequest } from '../model/membership.js';
+import { HIDDEN_COUNTS, rootFor } from '../model/namespace.js';
+import { ROOT } from '../model/path.js';
+import { wholeMs } from '../rpc/convert.js';
+import type { Method, Outgoing } from '../rpc/message-types.js';
+import type { DoorContext, DoorTls, Examining } from '../server/protocol.js';
+import type { Service } from '../server/service.js';
+import { callsFor } from './call-stats.js';
 import { CHARACTER_BYTES, type CLUSTER } from './cluster.js';
+import type { Party, Questioner } from './member-fanout.js';
 import { memberNames } from './operation.js';
-import type { Party, Questioner } from './others.js';
 
 export interface MemberContext {
   readonly service: Service;

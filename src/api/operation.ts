@@ -3,18 +3,19 @@
  * place for all doors, which only carry it. What a client wrote is checked here, before it is encoded for the log; whatever
  * does not pass becomes an error for that request alone.
  */
+
+import type { ReservedTag } from '../catalog/reserved-tags.js';
 import { encodeBody, validateBody } from '../codec/command.js';
 import { Consistency } from '../gen/index.js';
-import type { ReservedTag } from '../roll/reserved-tags.js';
+import { assert } from '../lib/assert.js';
+import type { CommandBody } from '../model/command.js';
+import { invalid, RollcallError } from '../model/errors.js';
+import { asRevision } from '../model/ids.js';
+import type { Outcome, Refused } from '../model/outcome.js';
 import { refusalText } from '../rpc/failure.js';
-import type { Method, Outgoing } from '../rpc/shapes.js';
+import type { Method, Outgoing } from '../rpc/message-types.js';
 import type { Answer, Query } from '../server/query.js';
 import type { Delivery, ReadRequest, Request, Service, WriteRequest } from '../server/service.js';
-import { assert } from '../types/assert.js';
-import type { CommandBody } from '../types/command.js';
-import { invalid, RollcallError } from '../types/errors.js';
-import { asRevision } from '../types/ids.js';
-import type { Outcome, Refused } from '../types/outcome.js';
 
 export interface Operation<Message = never, Response = unknown> {
   readonly ask: Ask<Message>;

@@ -2,17 +2,18 @@
  * Registrations as clients write them: defaults filled in, sizes, names and places checked. The address
  * defaults to where the caller is, the id to address and port.
  */
+
+import { reservedTagProblem } from '../catalog/reserved-tags.js';
+import { chosenIds, specProblem, wholeSpec } from '../catalog/spec.js';
 import { encodeInstance } from '../codec/instance.js';
 import type * as wire from '../gen/index.js';
-import { reservedTagProblem } from '../roll/reserved-tags.js';
-import { chosenIds, specProblem, wholeSpec } from '../roll/spec.js';
+import { hostOf, isLoopback } from '../lib/net/address.js';
+import type { Deregister, Register, UpdateInstance } from '../model/command.js';
+import { invalid, RollcallError } from '../model/errors.js';
+import { asRevision, type Revision } from '../model/ids.js';
+import type { InstanceSpec, StatedFields } from '../model/instance.js';
 import { stateFrom } from '../rpc/convert.js';
 import type { Service } from '../server/service.js';
-import { hostOf, isLoopback } from '../types/address.js';
-import type { Deregister, Register, UpdateInstance } from '../types/command.js';
-import { invalid, RollcallError } from '../types/errors.js';
-import { asRevision, type Revision } from '../types/ids.js';
-import type { InstanceSpec, StatedFields } from '../types/instance.js';
 import type { Caller } from './operation.js';
 
 /**

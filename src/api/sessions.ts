@@ -2,15 +2,15 @@
 import { createHash } from 'node:crypto';
 import { validateBody } from '../codec/command.js';
 import type * as wire from '../gen/index.js';
-import type { Outgoing } from '../rpc/shapes.js';
-import { invalid, RollcallError } from '../types/errors.js';
-import { asSessionId } from '../types/ids.js';
+import { invalid, RollcallError } from '../model/errors.js';
+import { asSessionId } from '../model/ids.js';
 import {
   SESSION_SECRET_BYTES_MAX,
   SESSION_SECRET_BYTES_MIN,
   SESSION_TIMEOUT_MS_DEFAULT,
-} from '../types/limits.js';
-import type { SessionInfo } from '../types/session.js';
+} from '../model/limits.js';
+import type { SessionInfo } from '../model/session.js';
+import type { Outgoing } from '../rpc/message-types.js';
 import {
   type Answered,
   change,

@@ -1,9 +1,7 @@
 /** The operations on nodes: their data, children, access lists and quotas. */
 import type * as wire from '../gen/index.js';
-import { dataFrom, NODE_KINDS, nodeMessage, statMessage } from '../rpc/convert.js';
-import type { Outgoing } from '../rpc/shapes.js';
-import type { WatchScope, WatchStart } from '../server/service.js';
-import { unreachable } from '../types/assert.js';
+import { unreachable } from '../lib/assert.js';
+import type { PastValue } from '../model/audit-records.js';
 import {
   ANY_VERSION,
   type CommandBody,
@@ -14,13 +12,15 @@ import {
   type SetData,
   type Transact,
   type TransactOperation,
-} from '../types/command.js';
-import { invalid, RollcallError } from '../types/errors.js';
-import { asRevision, asSessionId, type Revision } from '../types/ids.js';
-import type { AclEntry } from '../types/node.js';
-import type { Created, TransactResult } from '../types/outcome.js';
-import { nameOf, pathProblem } from '../types/path.js';
-import type { PastValue } from '../types/record.js';
+} from '../model/command.js';
+import { invalid, RollcallError } from '../model/errors.js';
+import { asRevision, asSessionId, type Revision } from '../model/ids.js';
+import type { AclEntry } from '../model/node.js';
+import type { Created, TransactResult } from '../model/outcome.js';
+import { nameOf, pathProblem } from '../model/path.js';
+import { dataFrom, NODE_KINDS, nodeMessage, statMessage } from '../rpc/convert.js';
+import type { Outgoing } from '../rpc/message-types.js';
+import type { WatchScope, WatchStart } from '../server/service.js';
 import {
   type Answered,
   change,

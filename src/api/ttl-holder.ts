@@ -7,10 +7,10 @@
  * holder has delegated to the members.
  */
 import { createHash } from 'node:crypto';
+import { shownBy } from '../admission/fair-share.js';
+import type { Instance, InstanceSpec } from '../model/instance.js';
+import { TTL_SESSION_PREFIX_BYTES } from '../model/session.js';
 import type { TtlClaim } from '../server/query.js';
-import type { Instance, InstanceSpec } from '../types/instance.js';
-import { TTL_SESSION_PREFIX_BYTES } from '../types/session.js';
-import { shownBy } from '../types/shares.js';
 
 const HOLDER_BYTES = 16;
 const CHECKS_BYTES = 8;

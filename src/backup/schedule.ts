@@ -9,10 +9,10 @@ import { createHash } from 'node:crypto';
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { makeDirectory, PRIVATE_FOLDER } from '../folders/make.js';
-import { type History, historyToken } from '../types/history.js';
-import type { Logger } from '../types/ports.js';
-import { writeBackup } from './read.js';
+import type { Logger } from '../lib/environment.js';
+import { makeDirectory, PRIVATE_FOLDER } from '../lib/fs/directories.js';
+import { type History, historyToken } from '../model/cluster-epoch.js';
+import { writeBackup } from './backup-file.js';
 
 export interface BackupPlan {
   readonly dir: string;

@@ -6,11 +6,11 @@ import { hostname } from 'node:os';
 import { type CommandOptions, Option, Command as PlainCommand } from 'commander';
 import { findEndpoints, findTls } from '../client/find-endpoints.js';
 import type { Client } from '../client/index.js';
-import { isRollcallError, type RollcallError } from '../types/errors.js';
-import { describeDuration } from '../words/sizes.js';
+import { describeDuration } from '../format/units.js';
+import { isRollcallError, type RollcallError } from '../model/errors.js';
 import { adviceOn, Exit } from './errors.js';
 import { childOf, LIST, nameOf } from './help-line.js';
-import { noSuchNamespace } from './near/lookup.js';
+import { noSuchNamespace } from './hints/not-found.js';
 import { note } from './output.js';
 import { type Output, parseSpanOption, parseVersion } from './parse.js';
 
@@ -92,7 +92,7 @@ export async function diagnose(command: Command, client: Client, error: unknown)
     return found === error ? new Exit(exitCode, error.message, remedy) : found;
   }
   if (UNANSWERED.has(error.code) && client.state !== 'READY') {
-    const { nobodyAnswers } = await import('./near/unanswered.js');
+    const { nobodyAnswers } = await import('./hints/connection-failure.js');
     const nobody = await nobodyAnswers(askedEndpoints(command));
     if (nobody !== undefined) return nobody;
   }
@@ -105,7 +105,7 @@ export async function diagnose(command: Command, client: Client, error: unknown)
 }
 
 async function byAllMembers(client: Client, error: RollcallError): Promise<RollcallError> {
-  const quorum = await import('./picture.js');
+  const quorum = await import('./cluster-status.js');
   return quorum.byAllMembers(client, error);
 }
 

@@ -5,9 +5,9 @@
 import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { makeDirectory, PRIVATE_FILE, PRIVATE_FOLDER } from '../folders/make.js';
-import { writeWhole } from '../folders/write.js';
-import { describeNear, nearNames } from '../types/near.js';
+import { describeNear, nearNames } from '../lib/did-you-mean.js';
+import { writeWhole } from '../lib/fs/atomic-write.js';
+import { makeDirectory, PRIVATE_FILE, PRIVATE_FOLDER } from '../lib/fs/directories.js';
 import { type Command, endpointsOf, type Flags } from './context.js';
 import { type Exit, Failure, UsageError } from './errors.js';
 import { type Column, printRows, printText } from './output.js';

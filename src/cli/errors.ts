@@ -8,7 +8,7 @@ import {
   type ErrorReason,
   isRollcallError,
   type RollcallError,
-} from '../types/errors.js';
+} from '../model/errors.js';
 
 export const EXIT = {
   ok: 0,

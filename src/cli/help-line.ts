@@ -3,7 +3,7 @@
  * all others, with exit code 0, takes it for one that exists. Pure.
  */
 import { type Command, Help, type Option } from 'commander';
-import { describeNear, nearNames } from '../types/near.js';
+import { describeNear, nearNames } from '../lib/did-you-mean.js';
 import { UsageError } from './errors.js';
 
 const HELP: ReadonlySet<string> = new Set(['--help', '-h']);

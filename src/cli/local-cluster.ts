@@ -22,16 +22,16 @@ import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
-import { thisMachine } from '../client/discovery/place/machine.js';
-import { DOORS, type Door, GUEST_DOORS } from '../doors/list.js';
-import { PRIVATE_FILE } from '../folders/make.js';
-import { isPort, PORT_MAX, parseEndpoint } from '../types/address.js';
+import { thisMachine } from '../client/registration/address/interfaces.js';
+import { PRIVATE_FILE } from '../lib/fs/directories.js';
+import { isPort, PORT_MAX, parseEndpoint } from '../lib/net/address.js';
+import { DOORS, type Door, GUEST_DOORS } from '../protocols/definitions.js';
 import { fetchDirectly } from './direct-fetch.js';
 import { Failure, UsageError } from './errors.js';
+import { aborted, endingSignals, onSignals } from './exec/signals.js';
+import { findListener } from './hints/connection-failure.js';
 import { MEMBER_ENVIRONMENT } from './member/process.js';
 import { openDataDir } from './member/start-failure.js';
-import { findListener } from './near/unanswered.js';
-import { aborted, endingSignals, onSignals } from './wrapped/signals.js';
 
 const MAIN = fileURLToPath(new URL('./main.js', import.meta.url));
 /** Two seconds on a quiet machine; on one that also runs the tests of a project it was more than half a minute. */

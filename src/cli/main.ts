@@ -3,10 +3,10 @@
 import { CommanderError } from 'commander';
 import { askedEndpoints } from './context.js';
 import { describeFailure, EXIT, Exit } from './errors.js';
+import { endBy, keepIgnoringHangup } from './exec/signals.js';
 import { ALL, asksForHelp, byPresentNames, checkHelpLine, plainHelp } from './help-line.js';
 import { endWithoutReader, printFailure } from './output.js';
 import { createProgram } from './program.js';
-import { endBy, keepIgnoringHangup } from './wrapped/signals.js';
 
 endWithoutReader();
 keepIgnoringHangup();

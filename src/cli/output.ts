@@ -3,7 +3,7 @@
  * (progress, remedies, what a registrar does) to stderr, so that pipes carry results alone.
  */
 import { styleText } from 'node:util';
-import type { InstanceState } from '../types/instance.js';
+import type { InstanceState } from '../model/instance.js';
 import { type DataFormat, isDataFormat, type Output } from './parse.js';
 
 type Style = 'red' | 'green' | 'yellow' | 'cyan' | 'dim' | 'bold';

@@ -4,17 +4,17 @@
  */
 
 import { InvalidArgumentError } from 'commander';
-import { advertisedPlace } from '../client/discovery/place/advertised.js';
 import type { Instance } from '../client/index.js';
+import { advertisedPlace } from '../client/registration/address/advertise.js';
 import { fieldProblem, policyProblem } from '../codec/balancing-fields.js';
-import { addressProblem, basePathProblem, protocolProblem } from '../codec/place.js';
-import { TIMER_MS_MAX } from '../time/system.js';
-import { formatHostPort, isPort, parseEndpoint } from '../types/address.js';
-import { parseDuration } from '../types/duration.js';
-import { INSTANCE_STATES, type InstanceState, TLS_PROTOCOLS } from '../types/instance.js';
-import { type AclEntry, ADMIN, CREATE, DELETE, READ, WRITE } from '../types/node.js';
-import { nameProblem, pathProblem } from '../types/path.js';
-import { describeDuration, parseSize } from '../words/sizes.js';
+import { addressProblem, basePathProblem, protocolProblem } from '../codec/instance-address.js';
+import { describeDuration, parseSize } from '../format/units.js';
+import { parseDuration } from '../lib/duration.js';
+import { formatHostPort, isPort, parseEndpoint } from '../lib/net/address.js';
+import { TIMER_MS_MAX } from '../lib/time/system-clock.js';
+import { INSTANCE_STATES, type InstanceState, TLS_PROTOCOLS } from '../model/instance.js';
+import { type AclEntry, ADMIN, CREATE, DELETE, READ, WRITE } from '../model/node.js';
+import { nameProblem, pathProblem } from '../model/path.js';
 
 /** For programs. */
 export type DataFormat = 'json' | 'yaml';

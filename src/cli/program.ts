@@ -16,7 +16,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, () => Promise<Add>
   'Run:': {
     serve: async () => (await import('./commands/serve.js')).addServe,
     config: async () => (await import('./commands/serve.js')).addConfig,
-    cert: async () => (await import('./commands/cert.js')).addCert,
+    cert: async () => (await import('./commands/cert/command.js')).addCert,
     dev: async () => (await import('./commands/dev.js')).addDev,
   },
   'Look:': {
@@ -29,15 +29,15 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, () => Promise<Add>
     watch: async () => (await import('./commands/watch.js')).addWatch,
     why: async () => (await import('./commands/why.js')).addWhy,
     events: async () => (await import('./commands/events.js')).addEvents,
-    doctor: async () => (await import('./commands/doctor.js')).addDoctor,
+    doctor: async () => (await import('./commands/doctor/command.js')).addDoctor,
     top: async () => (await import('./commands/status.js')).addTop,
   },
   'Register and call:': {
-    register: async () => (await import('./commands/register.js')).addRegister,
+    register: async () => (await import('./commands/register/command.js')).addRegister,
     wait: async () => (await import('./commands/wait.js')).addWait,
     url: async () => (await import('./commands/call.js')).addUrl,
     call: async () => (await import('./commands/call.js')).addCall,
-    render: async () => (await import('./commands/render.js')).addRender,
+    render: async () => (await import('./commands/render/command.js')).addRender,
     lock: async () => (await import('./commands/lock.js')).addLock,
   },
   'Operate:': {
@@ -54,10 +54,10 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, () => Promise<Add>
     access: async () => (await import('./commands/access.js')).addAccess,
     context: async () => (await import('./contexts.js')).addContext,
     tree: async () => (await import('./commands/tree/tree.js')).addTree,
-    mirror: async () => (await import('./commands/mirror.js')).addMirror,
+    mirror: async () => (await import('./commands/mirror/command.js')).addMirror,
     backup: async () => (await import('./commands/backup.js')).addBackup,
     recover: async () => (await import('./commands/backup.js')).addRecover,
-    bench: async () => (await import('./commands/bench.js')).addBench,
+    bench: async () => (await import('./commands/bench/command.js')).addBench,
   },
   'Shell:': {
     completion: async () => (await import('./commands/completion.js')).addCompletion,

@@ -1,6 +1,9 @@
 /** Settings of a service, its split among them, changed by commands while others may change them, too. */
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
+import { route } from '../catalog/routing.js';
+import { settingsOf } from '../catalog/service-view.js';
+import { fieldsOf, isOfNew, type Side, sideOf, splitOf } from '../catalog/split.js';
 import type {
   Client,
   Instance,
@@ -10,16 +13,13 @@ import type {
 } from '../client/index.js';
 import { ROLLOUT, SPLIT } from '../codec/balancing-fields.js';
 import { servicePath } from '../codec/instance.js';
-import { route } from '../roll/routing.js';
-import { fieldsOf, isOfNew, type Side, sideOf, splitOf } from '../roll/split.js';
-import { settingsOf } from '../roll/view.js';
-import { isRollcallError } from '../types/errors.js';
-import { isHealthy } from '../types/instance.js';
-import { describeNear, nearNames } from '../types/near.js';
-import type { Split } from '../types/split.js';
-import { count } from '../words/sizes.js';
+import { count } from '../format/units.js';
+import { describeNear, nearNames } from '../lib/did-you-mean.js';
+import { isRollcallError } from '../model/errors.js';
+import { isHealthy } from '../model/instance.js';
+import type { Split } from '../model/split.js';
 import { Failure } from './errors.js';
-import { noSuchService } from './near/lookup.js';
+import { noSuchService } from './hints/not-found.js';
 
 export type Settings = Pick<ServiceSettingsView, 'policy' | 'minimumHealthy' | 'fields'>;
 

@@ -1,10 +1,11 @@
 /** Explains the suspects of a service, by the rule that the leader applies. Pure. */
+
+import { splitOf } from '../catalog/split.js';
+import { type SuspectPolicy, selectSuspects } from '../catalog/suspects.js';
 import type { Instance, RememberedSuspect } from '../client/index.js';
-import { splitOf } from '../roll/split.js';
-import { type SuspectPolicy, selectSuspects } from '../roll/suspects.js';
-import { isHealthy } from '../types/instance.js';
-import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../types/limits.js';
-import { count, describeAgo, describeDuration, describeUntil } from '../words/sizes.js';
+import { count, describeAgo, describeDuration, describeUntil } from '../format/units.js';
+import { isHealthy } from '../model/instance.js';
+import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../model/limits.js';
 import type { Served } from './settings.js';
 
 /** The instances that callers see once the leader has applied `policy`. Holds are ignored. */

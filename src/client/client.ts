@@ -4,15 +4,26 @@
  * and ends every iterator; nothing of it survives.
  */
 import type { MembersResponse } from '../gen/index.js';
+import type { Random, Time } from '../lib/environment.js';
+import { RollcallError } from '../model/errors.js';
+import { SEMAPHORE_LIMIT_MAX, SESSION_TIMEOUT_MS_DEFAULT } from '../model/limits.js';
+import { pathProblem, ROOT } from '../model/path.js';
 import { services } from '../rpc/definitions.js';
 import { plainOf } from '../rpc/schema.js';
-import { RollcallError } from '../types/errors.js';
-import { SEMAPHORE_LIMIT_MAX, SESSION_TIMEOUT_MS_DEFAULT } from '../types/limits.js';
-import { pathProblem, ROOT } from '../types/path.js';
-import type { Random, Time } from '../types/ports.js';
 import { adminCalls, readCalls } from './admin/admin.js';
-import { Questions } from './admin/questions.js';
+import { Questions } from './admin/admin-rpc.js';
 import type { ChannelFactory } from './core/channel.js';
+import { Connection } from './core/connection.js';
+import { EndSignal } from './core/context.js';
+import { type LimitTerms, onAbort, underLimit } from './core/deadline.js';
+import type { Endpoints } from './core/endpoints.js';
+import { aloud } from './core/log.js';
+import { type Dials, Links } from './core/member-connections.js';
+import { aborted, closed, notInTime, planProbe } from './core/operation.js';
+import type { Entropy } from './core/random.js';
+import { type SessionPlan, UnheardSessions } from './core/session.js';
+import { TreeCalls, type TreeTerms } from './core/tree-calls.js';
+import type { Answered } from './core/unary.js';
 import {
   check,
   checkFollowed,
@@ -20,30 +31,19 @@ import {
   checkSignal,
   checkWhole,
   invalid,
-} from './core/checks.js';
-import { Connection } from './core/connection.js';
-import { EndSignal } from './core/context.js';
-import type { Endpoints } from './core/endpoints.js';
-import { type LimitTerms, onAbort, underLimit } from './core/limit.js';
-import { type Dials, Links } from './core/links.js';
-import { aloud } from './core/log.js';
-import { aborted, closed, notInTime, planProbe } from './core/operation.js';
-import type { Entropy } from './core/random.js';
-import { type SessionPlan, UnheardSessions } from './core/session.js';
-import { TreeCalls, type TreeTerms } from './core/tree-calls.js';
-import type { Answered } from './core/unary.js';
+} from './core/validate.js';
 import { TreeWatch, type TreeWatchOptions } from './core/watch.js';
-import { CallBook } from './discovery/call-book.js';
+import { CallBook } from './discovery/call-stats-reporter.js';
 import { followRoll, planDeregister, readInstances, readServices } from './discovery/catalog.js';
 import { OpenViews, ServiceDiscovery } from './discovery/discovery.js';
-import type { Machine } from './discovery/place/machine.js';
-import type { Cluster } from './discovery/place/whereabouts.js';
-import { Registrations } from './discovery/registrations.js';
-import { keepRolls, type RollKeeper } from './discovery/saved-rolls.js';
+import { keepRolls, type RollKeeper } from './discovery/disk-cache.js';
 import type { ClientTerms } from './options.js';
 import { createElection } from './recipes/election.js';
 import { createLock, createSemaphore } from './recipes/lock.js';
 import { type RecipeHost, SharedSession } from './recipes/shared-session.js';
+import type { Cluster } from './registration/address/detect.js';
+import type { Machine } from './registration/address/interfaces.js';
+import { Registrations } from './registration/registrations.js';
 import type * as api from './types.js';
 import { NodeValue } from './value.js';
 

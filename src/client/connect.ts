@@ -1,22 +1,22 @@
 /** How a client comes to be: its endpoints, named or found, and the parts that it works with. */
 import { join } from 'node:path';
+import { systemTime } from '../lib/time/system-clock.js';
+import { isRollcallError, RollcallError } from '../model/errors.js';
+import { asNamespace } from '../model/namespace.js';
 import { plainText } from '../rpc/failure.js';
-import { systemTime } from '../time/system.js';
-import { isRollcallError, RollcallError } from '../types/errors.js';
-import { asNamespace } from '../types/namespace.js';
 import { RollcallClient } from './client.js';
 import type { ChannelFactory } from './core/channel.js';
-import { checkedEndpoint, invalid } from './core/checks.js';
 import { Endpoints } from './core/endpoints.js';
 import { grpcChannels } from './core/grpc-channel.js';
-import { processDials } from './core/links.js';
 import { aloud } from './core/log.js';
+import { processDials } from './core/member-connections.js';
 import { systemEntropy, systemRandom } from './core/random.js';
 import { securityOf } from './core/security.js';
 import { namespaceOfToken, ShownToken, tokenSource } from './core/token.js';
-import { thisMachine } from './discovery/place/machine.js';
+import { checkedEndpoint, invalid } from './core/validate.js';
 import { findEndpoints, findTls } from './find-endpoints.js';
 import { type ClientTerms, clientTerms } from './options.js';
+import { thisMachine } from './registration/address/interfaces.js';
 import type { Client, ClientOptions } from './types.js';
 
 /** Connects lazily: at the first call. `endpoints`: HOST:PORT, several also separated by commas. */

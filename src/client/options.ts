@@ -4,15 +4,15 @@
  */
 import { hostname } from 'node:os';
 import { basename, resolve } from 'node:path';
-import { TIMER_MS_MAX } from '../time/system.js';
-import type { Backoff } from '../types/backoff.js';
-import { SESSION_LABEL_BYTES_MAX } from '../types/limits.js';
-import { namespaceProblem } from '../types/namespace.js';
-import { pathProblem, ROOT } from '../types/path.js';
-import { check, checkOptions, checkText } from './core/checks.js';
+import type { Backoff } from '../lib/backoff.js';
+import { TIMER_MS_MAX } from '../lib/time/system-clock.js';
+import { SESSION_LABEL_BYTES_MAX } from '../model/limits.js';
+import { namespaceProblem } from '../model/namespace.js';
+import { pathProblem, ROOT } from '../model/path.js';
 import { guarded, LOG_LEVELS } from './core/log.js';
 import { Root } from './core/operation.js';
 import { RECONNECT_BACKOFF } from './core/time.js';
+import { check, checkOptions, checkText } from './core/validate.js';
 import type { ClientLogger, ClientOptions, RetryPolicy, TlsOptions } from './types.js';
 
 export interface ClientTerms extends Pick<ClientOptions, 'token' | 'insecure' | 'signal'> {

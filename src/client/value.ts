@@ -3,16 +3,17 @@
  * another value or an end, or a quorum confirms that there is none: a member that is behind, or a connection
  * that is lost, empties nothing. Data that is no value changes nothing either, and is reported.
  */
-import { RollcallError } from '../types/errors.js';
-import type { TreeNode } from '../types/node.js';
-import { pathProblem } from '../types/path.js';
-import type { Time } from '../types/ports.js';
-import { checkOptions, checkSignal, checkTimeout, checkWork } from './core/checks.js';
+
+import type { Time } from '../lib/environment.js';
+import { RollcallError } from '../model/errors.js';
+import type { TreeNode } from '../model/node.js';
+import { pathProblem } from '../model/path.js';
 import { kept } from './core/context.js';
-import { underLimit } from './core/limit.js';
+import { underLimit } from './core/deadline.js';
 import { LockedOut } from './core/log.js';
+import { heard, reader, StateCell } from './core/observable.js';
 import { aborted, closed } from './core/operation.js';
-import { heard, reader, StateCell } from './core/states.js';
+import { checkOptions, checkSignal, checkTimeout, checkWork } from './core/validate.js';
 import type { TreeWatch } from './core/watch.js';
 import { QuorumRead } from './discovery/quorum-read.js';
 import type * as api from './types.js';

@@ -2,11 +2,12 @@
  * Who somebody is, as the log holds it, and who wrote a value, and why, as the row of its node does. Mostly it is the same few,
  * again and again: what stands for one of them is made once.
  */
-import { signature } from '../types/access.js';
-import { AUTHOR_CHARACTERS_MAX, IDENTITIES_MAX, TEXT_BYTES_MAX } from '../types/limits.js';
-import type { Author } from '../types/record.js';
-import { broughtIn } from '../types/shares.js';
-import { ByteReader, ByteWriter, isSameBytes } from './cursor.js';
+
+import { broughtIn } from '../admission/fair-share.js';
+import { signature } from '../model/access.js';
+import type { Author } from '../model/audit-records.js';
+import { AUTHOR_CHARACTERS_MAX, IDENTITIES_MAX, TEXT_BYTES_MAX } from '../model/limits.js';
+import { ByteReader, ByteWriter, isSameBytes } from './byte-buffer.js';
 
 /** A character takes up to three. */
 const WHO_BYTES_MAX = 3 * AUTHOR_CHARACTERS_MAX;

@@ -2,9 +2,10 @@
  * What a service may set by name: how its callers balance, with defaults and ranges, how many instances it is to have, and
  * the split between two versions. For callers and members alike: a member refuses what nobody would heed, for it would look as if it was in force. Pure.
  */
-import { SUSPECT_TIMEOUT_MS_DEFAULT, SUSPECT_TIMEOUT_MS_MAX } from '../types/limits.js';
-import { describeNear, nearNames } from '../types/near.js';
-import { SERVICE_POLICIES } from '../types/settings.js';
+
+import { describeNear, nearNames } from '../lib/did-you-mean.js';
+import { SUSPECT_TIMEOUT_MS_DEFAULT, SUSPECT_TIMEOUT_MS_MAX } from '../model/limits.js';
+import { SERVICE_POLICIES } from '../model/settings.js';
 
 /** Default, least and most. */
 export type Span = readonly [fallback: number, min: number, max: number];
@@ -27,14 +28,14 @@ export const EXPECTED = 'expected';
 /** How long a suspect is remembered, in milliseconds. 0 turns suspects off. */
 export const SUSPECT_TIMEOUT = 'suspectTimeoutMs';
 const SUSPECT_TIMEOUT_SPAN: Span = [SUSPECT_TIMEOUT_MS_DEFAULT, 0, SUSPECT_TIMEOUT_MS_MAX];
-/** The new version, its share of the users, and who is in it first (`roll/split.ts`): all three, or none. */
+/** The new version, its share of the users, and who is in it first (`catalog/split.ts`): all three, or none. */
 export const SPLIT = ['split.tag', 'split.weight', 'split.seed'] as const;
 
 /** Requests, failures, client errors, and the median in microseconds. */
 const SUMMARY = '\\d{1,15}(/\\d{1,15}){3}';
 const LIMIT = /^(off|\d{1,3}(\.\d\d?)?)$/;
 
-/** Where a rollout stands, as it writes it itself (`roll/rollout.ts`). */
+/** Where a rollout stands, as it writes it itself (`catalog/rollout.ts`). */
 const ROLLOUT_FIELDS = {
   'rollout.split': /./s,
   'rollout.state': /^(running|paused|done|returned)$/,

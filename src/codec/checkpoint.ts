@@ -1,11 +1,11 @@
 /** A checkpoint on its way to a disk or another member: its head, and its rows in pieces. Total. */
-import { type History, historyToken, parseHistory } from '../types/history.js';
-import { PEER_TEXT_BYTES_MAX } from '../types/limits.js';
-import type { CheckpointMeta, CheckpointRow } from '../types/log.js';
-import { ByteWriter, decodeWith } from './cursor.js';
+import { type History, historyToken, parseHistory } from '../model/cluster-epoch.js';
+import { PEER_TEXT_BYTES_MAX } from '../model/limits.js';
+import type { CheckpointMeta, CheckpointRow } from '../model/raft-log.js';
+import { ByteWriter, decodeWith } from './byte-buffer.js';
 import { COUNT, text } from './fields.js';
-import { encoded, layout } from './layout.js';
-import { SNAPSHOT } from './run.js';
+import { SNAPSHOT } from './log-batch.js';
+import { encoded, layout } from './struct.js';
 
 const META = layout<CheckpointMeta>({
   formatVersion: COUNT,

@@ -5,7 +5,8 @@
  * member passes here, so there is no closure and no copy on the way: decoded data are views on the entry, and whoever keeps them
  * copies them. The body was encoded once, by the door that received it.
  */
-import { assert } from '../types/assert.js';
+import { assert } from '../lib/assert.js';
+import { FIRST_VERSION, KNOWN_VERSION } from '../model/cluster-version.js';
 import type {
   Command,
   CommandBody,
@@ -17,21 +18,21 @@ import type {
   Raise,
   Transact,
   TransactOperation,
-} from '../types/command.js';
-import { RollcallError } from '../types/errors.js';
-import { asMemberId, asSessionId, type MemberId } from '../types/ids.js';
+} from '../model/command.js';
+import { RollcallError } from '../model/errors.js';
+import { asMemberId, asSessionId, type MemberId } from '../model/ids.js';
 import {
   IDENTITIES_MAX,
   NODE_DATA_BYTES_MAX,
   RAISED_COUNT_MAX,
   TEXT_BYTES_MAX,
   TRANSACTION_OPERATIONS_MAX,
-} from '../types/limits.js';
-import { namespaceProblem } from '../types/namespace.js';
-import { pathProblem } from '../types/path.js';
-import { FIRST_VERSION, KNOWN_VERSION } from '../types/version.js';
+} from '../model/limits.js';
+import { namespaceProblem } from '../model/namespace.js';
+import { pathProblem } from '../model/path.js';
 import { readIdentities } from './author.js';
-import { ByteReader, ByteWriter, DecodeError } from './cursor.js';
+import { ByteReader, ByteWriter, DecodeError } from './byte-buffer.js';
+import { COMMAND_KINDS, fieldsProblem, readFields, writeFields } from './command-schemas.js';
 import {
   aclProblem,
   byProblem,
@@ -40,7 +41,6 @@ import {
   textProblem,
   versionProblem,
 } from './fields.js';
-import { COMMAND_KINDS, fieldsProblem, readFields, writeFields } from './kinds.js';
 import { readOperation, readTransact, writeOperation, writeTransact } from './operation.js';
 
 /** Beside the number of the kind: the envelope ends with a namespace. */

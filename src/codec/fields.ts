@@ -2,7 +2,8 @@
  * The kinds of value that commands are made of: how each stands in the log, and what it may be. Readers check shape
  * and size and throw `DecodeError`; what a value means is the tree's.
  */
-import { PORT_MAX, parseIpRange } from '../types/address.js';
+import { PORT_MAX, parseIpRange } from '../lib/net/address.js';
+import type { Author } from '../model/audit-records.js';
 import {
   ACL_ENTRIES_MAX,
   NODE_DATA_BYTES_MAX,
@@ -11,18 +12,17 @@ import {
   SESSION_TIMEOUT_MS_MAX,
   SESSION_TIMEOUT_MS_MIN,
   TEXT_BYTES_MAX,
-} from '../types/limits.js';
-import { DEFAULT_NAMESPACE, namespaceProblem } from '../types/namespace.js';
+} from '../model/limits.js';
+import { DEFAULT_NAMESPACE, namespaceProblem } from '../model/namespace.js';
 import {
   type AclEntry,
   NODE_VERSION_MAX,
   PERMISSIONS_ALL,
   type QuotaLimits,
-} from '../types/node.js';
-import { nameProblem, pathProblem } from '../types/path.js';
-import type { Author } from '../types/record.js';
+} from '../model/node.js';
+import { nameProblem, pathProblem } from '../model/path.js';
 import { readBy, readIdentities, writeBy } from './author.js';
-import type { ByteReader, ByteWriter } from './cursor.js';
+import type { ByteReader, ByteWriter } from './byte-buffer.js';
 import { readAcl, writeAcl } from './operation.js';
 
 export interface Field<Value> {

@@ -2,8 +2,8 @@
  * Grants as operators write them: "read /config" for a node and all below it, "register web" for a service, "read web-*"
  * for those whose names begin so, "read *" for all services.
  */
-import { VERBS, type Verb } from '../types/access.js';
-import { isWithin, nameProblem, pathProblem } from '../types/path.js';
+import { VERBS, type Verb } from '../model/access.js';
+import { isWithin, nameProblem, pathProblem } from '../model/path.js';
 import { SERVICES_ROOT, servicePath } from './instance.js';
 
 export interface Grant {

@@ -4,16 +4,16 @@
  * fields) and total: what is no instance gives `undefined`.
  */
 
-import { formatHostPort, PORT_MAX } from '../types/address.js';
-import { asRevision } from '../types/ids.js';
-import type { Instance, InstanceSpec, InstanceState, StatedFields } from '../types/instance.js';
-import { FIELD_DEFAULTS, INSTANCE_STATES, TLS_PROTOCOLS } from '../types/instance.js';
-import { NODE_DATA_BYTES_MAX } from '../types/limits.js';
-import { rootAbove, shownName, shownPath } from '../types/namespace.js';
-import type { TreeNode } from '../types/node.js';
-import { childPath, isWithin, nameOf, parentPath, ROOT } from '../types/path.js';
+import { formatHostPort, PORT_MAX } from '../lib/net/address.js';
+import { asRevision } from '../model/ids.js';
+import type { Instance, InstanceSpec, InstanceState, StatedFields } from '../model/instance.js';
+import { FIELD_DEFAULTS, INSTANCE_STATES, TLS_PROTOCOLS } from '../model/instance.js';
+import { NODE_DATA_BYTES_MAX } from '../model/limits.js';
+import { rootAbove, shownName, shownPath } from '../model/namespace.js';
+import type { TreeNode } from '../model/node.js';
+import { childPath, isWithin, nameOf, parentPath, ROOT } from '../model/path.js';
+import { placeProblem } from './instance-address.js';
 import { type JsonObject, parseObject, recordOf, textOf } from './json.js';
-import { placeProblem } from './place.js';
 
 export const SERVICES_ROOT = '/services';
 
@@ -26,7 +26,7 @@ const UTF8_DECODER = new TextDecoder();
 /** What a node says of an instance. A claim says it anew, and so takes the suspicion away. */
 type Said = InstanceSpec & Pick<Instance, 'suspect' | 'restored'>;
 
-/** Full where the name is (`types/namespace.ts`). */
+/** Full where the name is (`model/namespace.ts`). */
 export function servicePath(service: string): string {
   const root = rootAbove(service);
   return root === ROOT

@@ -1,7 +1,8 @@
 /** Issuers of JWTs as operators name them: what their tokens say of them, and where their public keys are. */
-import type { IssuerRule } from '../types/access.js';
-import { isLoopback } from '../types/address.js';
-import { JWKS_BYTES_MAX } from '../types/limits.js';
+
+import { isLoopback } from '../lib/net/address.js';
+import type { IssuerRule } from '../model/access.js';
+import { JWKS_BYTES_MAX } from '../model/limits.js';
 import { textProblem } from './fields.js';
 
 /** Keys that verify and cannot sign. */

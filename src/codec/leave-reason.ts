@@ -1,6 +1,6 @@
 /** Why an instance left, told from why its node went. */
-import type { Cause } from '../types/event.js';
-import type { LeaveReason } from '../types/instance.js';
+import type { Cause } from '../model/event.js';
+import type { LeaveReason } from '../model/instance.js';
 
 export const LEAVE_REASONS: Readonly<Record<Cause, LeaveReason>> = {
   client: 'deregistered',

@@ -1,18 +1,18 @@
 /** Questions about who the members are to be, and their answers, as members pass them on. */
-import { ERROR_CODES, type ErrorCode } from '../types/errors.js';
-import { asRevision } from '../types/ids.js';
-import { MEMBERSHIP_TEXT_BYTES_MAX, PEER_TEXT_BYTES_MAX } from '../types/limits.js';
-import type { ConfiguredMember } from '../types/log.js';
+import { ERROR_CODES, type ErrorCode } from '../model/errors.js';
+import { asRevision } from '../model/ids.js';
+import { MEMBERSHIP_TEXT_BYTES_MAX, PEER_TEXT_BYTES_MAX } from '../model/limits.js';
 import {
   MEMBER_ACTIONS,
   type MemberAction,
   type MembershipAnswer,
   type MembershipRequest,
   type Operator,
-} from '../types/membership.js';
-import { type ByteReader, ByteWriter, decodeWith } from './cursor.js';
+} from '../model/membership.js';
+import type { ConfiguredMember } from '../model/raft-log.js';
+import { type ByteReader, ByteWriter, decodeWith } from './byte-buffer.js';
 import { COUNT, FLAG, TEXT, text } from './fields.js';
-import { layout } from './layout.js';
+import { layout } from './struct.js';
 
 /** Of a UTF-16 code unit as UTF-8, at most. */
 const CHARACTER_BYTES = 4;

@@ -2,14 +2,15 @@
  * The row of a node, the same in a checkpoint and in a member's memory. Its numbers come first, so that one
  * of them can be read without the rest; its data comes last, so that it can stand elsewhere.
  */
-import { asRevision, asSessionId, type SessionId } from '../types/ids.js';
-import { NODE_DATA_BYTES_MAX } from '../types/limits.js';
-import { fullPathProblem } from '../types/namespace.js';
-import { type AclEntry, type NodeStat, NULL_DATA } from '../types/node.js';
-import type { Author } from '../types/record.js';
-import { FIRST_VERSION } from '../types/version.js';
+
+import type { Author } from '../model/audit-records.js';
+import { FIRST_VERSION } from '../model/cluster-version.js';
+import { asRevision, asSessionId, type SessionId } from '../model/ids.js';
+import { NODE_DATA_BYTES_MAX } from '../model/limits.js';
+import { fullPathProblem } from '../model/namespace.js';
+import { type AclEntry, type NodeStat, NULL_DATA } from '../model/node.js';
 import { checkAuthor, endOfWho, readAuthor } from './author.js';
-import { ByteReader, type ByteWriter } from './cursor.js';
+import { ByteReader, type ByteWriter } from './byte-buffer.js';
 import { NODE_KINDS, readAcl, writeAcl } from './operation.js';
 
 /** The first byte of every value of a checkpoint: the cluster version that came with its layout. */

@@ -2,25 +2,25 @@
  * Operations on nodes, guards and access lists as bytes: the part of a command's body that transactions
  * repeat. Readers throw `DecodeError`.
  */
-import { unreachable } from '../types/assert.js';
+import { unreachable } from '../lib/assert.js';
 import type {
   Create,
   Guard,
   Transact,
   TransactOperation,
   TreeOperation,
-} from '../types/command.js';
-import { asRevision, asSessionId } from '../types/ids.js';
+} from '../model/command.js';
+import { asRevision, asSessionId } from '../model/ids.js';
 import {
   ACL_ENTRIES_MAX,
   NODE_DATA_BYTES_MAX,
   PATH_BYTES_MAX,
   TEXT_BYTES_MAX,
   TRANSACTION_OPERATIONS_MAX,
-} from '../types/limits.js';
-import { type AclEntry, type NodeKind, NULL_DATA } from '../types/node.js';
+} from '../model/limits.js';
+import { type AclEntry, type NodeKind, NULL_DATA } from '../model/node.js';
 import { readBy, writeBy } from './author.js';
-import type { ByteReader, ByteWriter } from './cursor.js';
+import type { ByteReader, ByteWriter } from './byte-buffer.js';
 
 /** In a transaction. Append only; what is a command as well has the same number as one. */
 const OPERATION_KINDS: readonly TransactOperation['kind'][] = [

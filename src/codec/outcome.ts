@@ -2,16 +2,16 @@
  * Outcomes and stats as bytes: compact, because a session's stored outcomes live in its checkpoint row.
  * Total on hostile input.
  */
-import { asRevision, asSessionId } from '../types/ids.js';
-import { TRANSACTION_OPERATIONS_MAX } from '../types/limits.js';
-import type { NodeStat } from '../types/node.js';
-import type { Outcome, TransactResult } from '../types/outcome.js';
-import { type ByteReader, type ByteWriter, decodeWith } from './cursor.js';
+import { asRevision, asSessionId } from '../model/ids.js';
+import { TRANSACTION_OPERATIONS_MAX } from '../model/limits.js';
+import type { NodeStat } from '../model/node.js';
+import type { Outcome, TransactResult } from '../model/outcome.js';
+import { type ByteReader, type ByteWriter, decodeWith } from './byte-buffer.js';
+import { REFUSED } from './command-schemas.js';
 import { COUNT, type Field, FLAG, text } from './fields.js';
-import { REFUSED } from './kinds.js';
-import { layouts, listOf, maybe } from './layout.js';
 import { NODE_KINDS, readNodeKind } from './operation.js';
 import { OVERRIDE } from './record-row.js';
+import { layouts, listOf, maybe } from './struct.js';
 
 const STAT: Field<NodeStat> = {
   write: (writer, stat) => writeStat(stat, writer),

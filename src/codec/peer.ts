@@ -4,12 +4,10 @@
  * sequence of messages decodes to `undefined`. Entry bytes of decoded appends and forwards are views on the input.
  */
 
-import { type History, historyFrom } from '../types/history.js';
-import { asIndex, asMemberId, asTerm, NO_INDEX, NO_TERM } from '../types/ids.js';
-import { PEER_TEXT_BYTES_MAX } from '../types/limits.js';
-import type { EntryBatch, Run } from '../types/log.js';
-import type { Append, AppendResponse, Commit, RaftMessage } from '../types/message.js';
-import type { CallCount } from '../types/peer.js';
+import { type History, historyFrom } from '../model/cluster-epoch.js';
+import { asIndex, asMemberId, asTerm, NO_INDEX, NO_TERM } from '../model/ids.js';
+import { PEER_TEXT_BYTES_MAX } from '../model/limits.js';
+import type { CallCount } from '../model/peer-messages.js';
 import {
   PEER_PROOFS,
   type PeerHello,
@@ -17,12 +15,14 @@ import {
   type Remembered,
   type SessionEpoch,
   type SlowReader,
-} from '../types/peer.js';
-import { type ByteReader, ByteWriter, decodeWith } from './cursor.js';
+} from '../model/peer-messages.js';
+import type { EntryBatch, Run } from '../model/raft-log.js';
+import type { Append, AppendResponse, Commit, RaftMessage } from '../model/raft-messages.js';
+import { type ByteReader, ByteWriter, decodeWith } from './byte-buffer.js';
 import { COUNT, type Field, FLAG, oneOf, text } from './fields.js';
-import { layout, layouts, listOf } from './layout.js';
+import { encodeRun, readOffsets, readRun, SNAPSHOT, writeLengths } from './log-batch.js';
 import { encodeAnswer, encodeRequest, readAnswer, readRequest } from './membership.js';
-import { encodeRun, readOffsets, readRun, SNAPSHOT, writeLengths } from './run.js';
+import { layout, layouts, listOf } from './struct.js';
 
 /** Rises with every change that older members cannot read. */
 export const PEER_PROTOCOL_VERSION = 6;

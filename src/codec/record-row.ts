@@ -2,25 +2,25 @@
  * Rows of what the cluster remembers beside the tree: overrides, quotas, departures, audit, suspects. Their keys
  * follow the table's byte; numbers in keys are big endian, so that rows come in the order of their making.
  */
-import { type NamedRule, RULE_KINDS } from '../types/access.js';
-import { asMemberId, type Revision } from '../types/ids.js';
-import type { LeaveReason } from '../types/instance.js';
-import { TEXT_BYTES_MAX } from '../types/limits.js';
-import { fullNameProblem, fullPathProblem } from '../types/namespace.js';
-import type { AclEntry, Override, OverrideOf, QuotaLimits } from '../types/node.js';
-import { nameProblem } from '../types/path.js';
+import { type NamedRule, RULE_KINDS } from '../model/access.js';
 import {
   AUDIT_ACTIONS,
   type AuditEntry,
   type Departure,
   type DepartureReason,
-} from '../types/record.js';
+} from '../model/audit-records.js';
+import { asMemberId, type Revision } from '../model/ids.js';
+import type { LeaveReason } from '../model/instance.js';
+import { TEXT_BYTES_MAX } from '../model/limits.js';
+import { fullNameProblem, fullPathProblem } from '../model/namespace.js';
+import type { AclEntry, Override, OverrideOf, QuotaLimits } from '../model/node.js';
+import { nameProblem } from '../model/path.js';
+import type { ByteReader, ByteWriter } from './byte-buffer.js';
 import { readMemberId, writeMemberId } from './command.js';
-import type { ByteReader, ByteWriter } from './cursor.js';
 import { ACL, COUNT, data, type Field, IDENTITIES, LIMITS, oneOf, TEXT, text } from './fields.js';
 import { isInstancePath } from './instance.js';
-import { layout } from './layout.js';
 import { RULE } from './rule.js';
+import { layout } from './struct.js';
 
 /** What an operator calls himself, and what he has proven to be: "ann as cert:ann". */
 const AUDIT_WHO_BYTES_MAX = 2 * TEXT_BYTES_MAX + ' as '.length;
@@ -52,7 +52,7 @@ export interface RuleRow extends NamedRule {
   readonly table: 'rule';
 }
 
-/** An instance that timed out (`tree/suspects.ts`). */
+/** An instance that timed out (`state/suspects.ts`). */
 export interface SuspectRow {
   readonly table: 'suspect';
   readonly path: string;

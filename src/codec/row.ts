@@ -3,20 +3,21 @@
  * is its table; sessions stand before nodes, and a node before its descendants, so that rows read in key
  * order can be linked as they come. Decoding is total.
  */
+
+import type { Author } from '../model/audit-records.js';
 import {
   asRevision,
   asSessionId,
   type MemberId,
   type Revision,
   type SessionId,
-} from '../types/ids.js';
-import { SESSION_LABEL_BYTES_MAX, TEXT_BYTES_MAX } from '../types/limits.js';
-import { fullPathProblem, namespaceProblem } from '../types/namespace.js';
-import type { Outcome } from '../types/outcome.js';
-import type { Author } from '../types/record.js';
+} from '../model/ids.js';
+import { SESSION_LABEL_BYTES_MAX, TEXT_BYTES_MAX } from '../model/limits.js';
+import { fullPathProblem, namespaceProblem } from '../model/namespace.js';
+import type { Outcome } from '../model/outcome.js';
 import { encodedAuthor, readAuthor, readIdentities } from './author.js';
+import { ByteReader, type ByteWriter, DecodeError, decodeWith } from './byte-buffer.js';
 import { readMemberId, writeMemberId } from './command.js';
-import { ByteReader, type ByteWriter, DecodeError, decodeWith } from './cursor.js';
 import {
   type NodeRow,
   type NodeTies,

@@ -1,4 +1,6 @@
 /** Rules of access as they stand in the log and in the state. What a rule may say is checked before it gets there. */
+
+import { parseIpRange } from '../lib/net/address.js';
 import {
   ACCESS_MODES,
   ANYBODY,
@@ -7,10 +9,9 @@ import {
   type RuleKind,
   serviceOfRole,
   type TokenRule,
-} from '../types/access.js';
-import { parseIpRange } from '../types/address.js';
-import { JWKS_BYTES_MAX, RULE_TEXTS_MAX } from '../types/limits.js';
-import { nameProblem } from '../types/path.js';
+} from '../model/access.js';
+import { JWKS_BYTES_MAX, RULE_TEXTS_MAX } from '../model/limits.js';
+import { nameProblem } from '../model/path.js';
 import {
   CONTROL,
   COUNT,
@@ -23,7 +24,7 @@ import {
 } from './fields.js';
 import { parseGrant } from './grant.js';
 import { issuerProblem } from './issuer.js';
-import { layout, layouts, listOf } from './layout.js';
+import { layout, layouts, listOf } from './struct.js';
 
 /** With a password, as ZooKeeper writes it: in Base64. */
 const USER = /^digest:[^:]+:[A-Za-z0-9+/]+=*$/;

@@ -7,8 +7,8 @@ import {
   SETTINGS_BYTES_MAX,
   SETTINGS_FIELDS_MAX,
   TEXT_BYTES_MAX,
-} from '../types/limits.js';
-import { KEYED_POLICIES, NO_SETTINGS, type ServiceSettings } from '../types/settings.js';
+} from '../model/limits.js';
+import { KEYED_POLICIES, NO_SETTINGS, type ServiceSettings } from '../model/settings.js';
 import { fieldProblem, policyProblem, SPLIT } from './balancing-fields.js';
 import { parseObject, recordOf, textOf } from './json.js';
 

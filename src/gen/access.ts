@@ -1,5 +1,5 @@
 /** Generated from proto/rollcall/v1/access.proto by scripts/proto.mjs: do not edit. */
-import type { Method } from '../rpc/shapes.js';
+import type { Method } from '../rpc/message-types.js';
 
 export type Access = {
   /** All rules, in the order of their kinds and names. */

@@ -1,5 +1,5 @@
 /** Generated from proto/rollcall/v1/catalog.proto by scripts/proto.mjs: do not edit. */
-import type { Method } from '../rpc/shapes.js';
+import type { Method } from '../rpc/message-types.js';
 import type { Override, Stale } from './tree.js';
 
 export type Catalog = {
@@ -295,7 +295,7 @@ export interface ServiceSummary {
   readonly since: number;
   /** "healthy", "degraded" or "down". The UI, the CLI and the metrics display this value. */
   readonly health: string;
-  /** Why it has this health, such as "ok" or "calls_failing". docs/metrics.md lists the reasons. */
+  /** Why it has this health, such as "ok" or "calls_failing". docs/reference/metrics.md lists the reasons. */
   readonly reason: string;
   /**
    * Instances that timed out or disconnected in the last 15 minutes and were not replaced, at most

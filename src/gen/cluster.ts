@@ -1,5 +1,5 @@
 /** Generated from proto/rollcall/v1/cluster.proto by scripts/proto.mjs: do not edit. */
-import type { Method } from '../rpc/shapes.js';
+import type { Method } from '../rpc/message-types.js';
 import type { CallsRequest, CallsResponse } from './calls.js';
 import type { ErrorDetail } from './errors.js';
 

@@ -9,7 +9,7 @@ export const FailureOutcome = {
 } as const;
 
 export interface ErrorDetail {
-  /** Stable name, as in NODE_EXISTS; the list is in docs/errors.md. */
+  /** Stable name, as in NODE_EXISTS; the list is in docs/reference/errors.md. */
   readonly code: string;
   /** Sending the same request again can succeed without anything else changing first. */
   readonly retryable: boolean;
@@ -19,6 +19,6 @@ export interface ErrorDetail {
   readonly retryAfterMs: number;
   /** Transactions: which operation refused (0-based), or −1 − position of the guard that failed. */
   readonly position: number;
-  /** Narrows the code, as in TOKEN_EXPIRED; empty for most errors. The list is in docs/errors.md. */
+  /** Narrows the code, as in TOKEN_EXPIRED; empty for most errors. The list is in docs/reference/errors.md. */
   readonly reason: string;
 }

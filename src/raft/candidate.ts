@@ -4,8 +4,8 @@
  * leader is known to be lost; one a term, and through the pre-vote like any other. Its own vote counts once
  * it is durable.
  */
-import { asTerm, type MemberId } from '../types/ids.js';
-import type { TimeoutNow, VoteRequest, VoteResponse } from '../types/message.js';
+import { asTerm, type MemberId } from '../model/ids.js';
+import type { TimeoutNow, VoteRequest, VoteResponse } from '../model/raft-messages.js';
 import { becomeLeader } from './leader.js';
 import { voteResult } from './membership.js';
 import {

@@ -1,6 +1,6 @@
 /** Text pictures of consensus state, for logs and for the scripts that assert them. Nothing parses them. */
-import type { Configuration, Run } from '../types/log.js';
-import type { RaftMessage } from '../types/message.js';
+import type { Configuration, Run } from '../model/raft-log.js';
+import type { RaftMessage } from '../model/raft-messages.js';
 import { lastOf } from './log.js';
 import type { Progress } from './progress.js';
 import type { ConsensusState } from './state.js';

@@ -3,11 +3,17 @@
  * what truly conflicts (build rule R5), learns what is committed only as far as this message vouches for it
  * (R4), and answers once its disk has it.
  */
-import { decodeConfiguration } from '../codec/run.js';
-import { asIndex, type Index } from '../types/ids.js';
-import type { Run } from '../types/log.js';
-import type { Append, Commit, Heartbeat, InstallSnapshot, ReadResponse } from '../types/message.js';
-import { refuseUnread } from '../types/version.js';
+import { decodeConfiguration } from '../codec/log-batch.js';
+import { refuseUnread } from '../model/cluster-version.js';
+import { asIndex, type Index } from '../model/ids.js';
+import type { Run } from '../model/raft-log.js';
+import type {
+  Append,
+  Commit,
+  Heartbeat,
+  InstallSnapshot,
+  ReadResponse,
+} from '../model/raft-messages.js';
 import { lastOf, sliceRun } from './log.js';
 import { appendRun, type ConsensusState, commitTo, truncateLog } from './state.js';
 

@@ -2,12 +2,12 @@
  * The leader: takes proposals, counts answers, and steps down when it no longer hears a quorum or has led
  * the cluster out of its own hands. It decides what is committed.
  */
-import { decodeConfiguration } from '../codec/run.js';
-import { assert } from '../types/assert.js';
-import { asIndex, type Index, type MemberId, type Term } from '../types/ids.js';
-import type { Configuration, EntryBatch, Run } from '../types/log.js';
-import { quorumSize } from '../types/membership.js';
-import type { AppendResponse, HeartbeatResponse, RaftMessage } from '../types/message.js';
+import { decodeConfiguration } from '../codec/log-batch.js';
+import { assert } from '../lib/assert.js';
+import { asIndex, type Index, type MemberId, type Term } from '../model/ids.js';
+import { quorumSize } from '../model/membership.js';
+import type { Configuration, EntryBatch, Run } from '../model/raft-log.js';
+import type { AppendResponse, HeartbeatResponse, RaftMessage } from '../model/raft-messages.js';
 import { commandRun, configurationRun, costOf, lastOf, noopRun, type RunPlace } from './log.js';
 import { changedMember, isVoter, keepsMembers, memberIds, quorumValue } from './membership.js';
 import { Progress } from './progress.js';

@@ -5,11 +5,11 @@
  * Invariant: runs follow each other without a gap from trimmed.index + 1, and their terms never fall.
  */
 
-import { encodeConfiguration } from '../codec/run.js';
-import { assert } from '../types/assert.js';
-import { asIndex, type Index, type MemberId, type Term } from '../types/ids.js';
-import type { Configuration, EntryBatch, HardState, LogWrite, Run } from '../types/log.js';
-import type { RaftMessage } from '../types/message.js';
+import { encodeConfiguration } from '../codec/log-batch.js';
+import { assert } from '../lib/assert.js';
+import { asIndex, type Index, type MemberId, type Term } from '../model/ids.js';
+import type { Configuration, EntryBatch, HardState, LogWrite, Run } from '../model/raft-log.js';
+import type { RaftMessage } from '../model/raft-messages.js';
 
 /** The identity of an entry. */
 export interface Position {

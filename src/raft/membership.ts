@@ -5,11 +5,11 @@
  *
  * Invariant: the first record is at or below the trim point; indexes rise; the last record is in effect.
  */
-import { decodeConfiguration } from '../codec/run.js';
-import { assert } from '../types/assert.js';
-import type { Index, MemberId } from '../types/ids.js';
-import type { Configuration, Run } from '../types/log.js';
-import { quorumSize } from '../types/membership.js';
+import { decodeConfiguration } from '../codec/log-batch.js';
+import { assert } from '../lib/assert.js';
+import type { Index, MemberId } from '../model/ids.js';
+import { quorumSize } from '../model/membership.js';
+import type { Configuration, Run } from '../model/raft-log.js';
 
 interface ConfigurationRecord {
   readonly index: Index;

@@ -5,7 +5,7 @@
  *
  * Invariant: matchIndex < nextIndex.
  */
-import { asIndex, type Index, NO_INDEX } from '../types/ids.js';
+import { asIndex, type Index, NO_INDEX } from '../model/ids.js';
 
 export type ProgressMode = 'probe' | 'replicate' | 'snapshot';
 

@@ -4,11 +4,11 @@
  * a `Ready` after every batch of inputs, writes, sends and applies what it says, and reports back through
  * `persisted`, `applied` and `snapshotInstalled`. What peers send is never trusted and never throws.
  */
-import { assert } from '../types/assert.js';
-import { asIndex, type Index, type MemberId, type Term } from '../types/ids.js';
-import { RAFT_TERM_JUMP_MAX } from '../types/limits.js';
-import type { Configuration, EntryBatch, LogWrite, Run, SnapshotMeta } from '../types/log.js';
-import type { RaftMessage } from '../types/message.js';
+import { assert } from '../lib/assert.js';
+import { asIndex, type Index, type MemberId, type Term } from '../model/ids.js';
+import { RAFT_TERM_JUMP_MAX } from '../model/limits.js';
+import type { Configuration, EntryBatch, LogWrite, Run, SnapshotMeta } from '../model/raft-log.js';
+import type { RaftMessage } from '../model/raft-messages.js';
 import {
   loseLeader,
   stepTimeoutNow,

@@ -4,9 +4,10 @@
  * confirms it. One round is under way, what arrives meanwhile forms the next. A follower asks the leader,
  * many reads under a number that is never used twice (build rule R8).
  */
-import type { Index, MemberId } from '../types/ids.js';
-import { RAFT_FORWARDED_READS_MAX, RAFT_READS_PENDING_MAX } from '../types/limits.js';
-import type { Random } from '../types/ports.js';
+
+import type { Random } from '../lib/environment.js';
+import type { Index, MemberId } from '../model/ids.js';
+import { RAFT_FORWARDED_READS_MAX, RAFT_READS_PENDING_MAX } from '../model/limits.js';
 
 /** `from` is unset for this member's own reads. */
 export interface ReadTicket {

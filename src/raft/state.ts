@@ -6,17 +6,17 @@
  * Invariant: deliveredIndex ≤ min(commitIndex, durable index); term never falls; within a term votedFor is
  * set once.
  */
-import { assert } from '../types/assert.js';
-import { asIndex, type Index, type MemberId, NO_INDEX, type Term } from '../types/ids.js';
+import { assert } from '../lib/assert.js';
+import type { Random } from '../lib/environment.js';
+import { asIndex, type Index, type MemberId, NO_INDEX, type Term } from '../model/ids.js';
 import {
   RAFT_APPEND_BYTES_MAX,
   RAFT_INFLIGHT_APPENDS_MAX,
   RAFT_INFLIGHT_BYTES_MAX,
   RAFT_UNCOMMITTED_BYTES_MAX,
-} from '../types/limits.js';
-import type { HardState, Run, SnapshotMeta } from '../types/log.js';
-import type { AppendResponse, RaftMessage, VoteRequest } from '../types/message.js';
-import type { Random } from '../types/ports.js';
+} from '../model/limits.js';
+import type { HardState, Run, SnapshotMeta } from '../model/raft-log.js';
+import type { AppendResponse, RaftMessage, VoteRequest } from '../model/raft-messages.js';
 import { RaftLog, Unstable } from './log.js';
 import { ConfigurationHistory } from './membership.js';
 import type { Progress } from './progress.js';

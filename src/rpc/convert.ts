@@ -3,26 +3,26 @@
  * an enum's range become its first value, an absent stat a stat of zeros.
  */
 import type * as wire from '../gen/index.js';
-import { NO_CALLS } from '../types/call-times.js';
-import { faredOf, type SplitReport } from '../types/calls.js';
-import type { Cause, EventBatch, EventType, TreeEvent } from '../types/event.js';
-import { asRevision, asSessionId, type Revision } from '../types/ids.js';
+import { NO_CALLS } from '../lib/latency-histogram.js';
+import { faredOf, type SplitReport } from '../model/call-stats.js';
+import type { Cause, EventBatch, EventType, TreeEvent } from '../model/event.js';
+import { asRevision, asSessionId, type Revision } from '../model/ids.js';
 import {
   INSTANCE_STATES,
   type Instance,
   type InstanceFilter,
   type InstanceState,
   statedOf,
-} from '../types/instance.js';
+} from '../model/instance.js';
 import {
   type NodeKind,
   type NodeStat,
   NULL_DATA,
   type Override,
   type TreeNode,
-} from '../types/node.js';
-import type { ServiceSettings } from '../types/settings.js';
-import type { Outgoing } from './shapes.js';
+} from '../model/node.js';
+import type { ServiceSettings } from '../model/settings.js';
+import type { Outgoing } from './message-types.js';
 
 /** In the order of the numbers of their enums. */
 export const NODE_KINDS: readonly NodeKind[] = ['persistent', 'ephemeral', 'container', 'ttl'];

@@ -3,8 +3,8 @@
  * .proto files at first use, because the command line must not pay for it before it calls anybody.
  */
 import type { Messages, Services } from '../gen/index.js';
+import type { Codec } from './message-types.js';
 import { loadSchema, type Schema } from './schema.js';
-import type { Codec } from './shapes.js';
 
 const FILES = ['tree', 'sessions', 'catalog', 'cluster', 'calls', 'access', 'errors'].map(
   (name) => `rollcall/v1/${name}.proto`,

@@ -9,10 +9,10 @@ import {
   type ErrorCode,
   type RefusalCode,
   RollcallError,
-} from '../types/errors.js';
-import type { Refused } from '../types/outcome.js';
-import { parentPath } from '../types/path.js';
-import type { Outgoing } from './shapes.js';
+} from '../model/errors.js';
+import type { Refused } from '../model/outcome.js';
+import { parentPath } from '../model/path.js';
+import type { Outgoing } from './message-types.js';
 
 /** `what`: the path that it is about, or what the tree says of it. */
 const REFUSAL_TEXTS: Readonly<Record<RefusalCode, (what: string) => string>> = {

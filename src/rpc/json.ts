@@ -1,10 +1,10 @@
 /** The messages of the public API as JSON has them: the same names, enums by theirs, bytes in base64. */
 import protobuf from 'protobufjs';
 import type { Messages } from '../gen/index.js';
-import { invalid } from '../types/errors.js';
+import { invalid } from '../model/errors.js';
 import { codec, schema } from './definitions.js';
+import type { Outgoing } from './message-types.js';
 import { typesOf } from './schema.js';
-import type { Outgoing } from './shapes.js';
 
 type Name = keyof Messages & string;
 type Json = Readonly<Record<string, unknown>>;

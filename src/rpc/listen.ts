@@ -2,8 +2,8 @@
 
 import { lookup } from 'node:dns/promises';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
-import { formatHostPort, parseHostPort } from '../types/address.js';
-import { CONNECTIONS_WAITING_MAX } from '../types/limits.js';
+import { formatHostPort, parseHostPort } from '../lib/net/address.js';
+import { CONNECTIONS_WAITING_MAX } from '../model/limits.js';
 
 export interface Listening {
   /** HOST:PORT that it listens on. */

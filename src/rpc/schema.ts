@@ -7,8 +7,8 @@
 import { isUtf8 } from 'node:buffer';
 import protobuf from 'protobufjs';
 import { PROTOS } from '../gen/protos.js';
-import { assert } from '../types/assert.js';
-import type { Codec, Method, Outgoing } from './shapes.js';
+import { assert } from '../lib/assert.js';
+import type { Codec, Method, Outgoing } from './message-types.js';
 
 export interface Schema {
   readonly root: protobuf.Root;

@@ -1,7 +1,7 @@
 /** What has happened to the cluster, as members tell it. */
 import type * as wire from '../gen/index.js';
-import { asRevision } from '../types/ids.js';
-import type { ClusterEvent, LogLineEvent, Movement, Share } from '../types/timeline.js';
+import type { ClusterEvent, LogLineEvent, Movement, Share } from '../model/cluster-events.js';
+import { asRevision } from '../model/ids.js';
 
 /** One of a kind that only newer members know is left out. */
 export function eventFrom({ time, crowd, leader, log }: wire.ClusterEvent): ClusterEvent[] {

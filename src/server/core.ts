@@ -5,19 +5,21 @@
  *
  * Invariant: applied ≤ min(commit, durable) ≤ last index; an answer leaves only after it was applied.
  */
+
+import { unreachable } from '../lib/assert.js';
+import type { Clock } from '../lib/environment.js';
+import type { CommandBody } from '../model/command.js';
+import type { MemberId, Revision } from '../model/ids.js';
+import { SLICE_MS_MAX } from '../model/limits.js';
+import type { MemberDescription, MemberStatus, PeerMessage } from '../model/peer-messages.js';
+import type { CheckpointMeta, LogWrite } from '../model/raft-log.js';
+import type { RaftMessage } from '../model/raft-messages.js';
 import { Raft, type RaftOptions, type Ready } from '../raft/raft.js';
-import type { Tree } from '../tree/tree.js';
-import { unreachable } from '../types/assert.js';
-import type { CommandBody } from '../types/command.js';
-import type { MemberId, Revision } from '../types/ids.js';
-import { SLICE_MS_MAX } from '../types/limits.js';
-import type { CheckpointMeta, LogWrite } from '../types/log.js';
-import type { RaftMessage } from '../types/message.js';
-import type { MemberDescription, MemberStatus, PeerMessage } from '../types/peer.js';
-import type { Clock } from '../types/ports.js';
+import type { Tree } from '../state/state-machine.js';
 import { joinClients } from './clients/clients.js';
-import type { Lack } from './clients/gate.js';
+import type { Lack } from './clients/read-authorizer.js';
 import { Rounds } from './clients/reads.js';
+import { RecentEvents } from './events/recent-events.js';
 import { createQuarantine, DigestMarks, Integrity, type Oddity } from './integrity/integrity.js';
 import { type LeaderLog, Leadership, Leading, ProposalSizes, Stamps } from './leader/leading.js';
 import {
@@ -29,7 +31,6 @@ import {
 import { Outgoing, Peers, SlowReaders, unheard } from './peers.js';
 import { type AppliedAt, Applier } from './replica/applier.js';
 import type { Attachment, AttachOptions, MemberView, Sink } from './service.js';
-import { RecentEvents } from './timeline/recent-events.js';
 import type { Tuning } from './tuning.js';
 import { Entrance, Forwarding, OriginQueue, type Proposer } from './writes/forwarding.js';
 

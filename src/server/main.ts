@@ -4,45 +4,45 @@
  * do so again and again is given up, as is one that fails for any other reason.
  */
 import { VERSION } from '../gen/version.js';
+import type { Logger, Time } from '../lib/environment.js';
+import { systemTime } from '../lib/time/system-clock.js';
+import { within } from '../lib/time/timeout.js';
+import { DEFAULT_CLUSTER } from '../model/cluster-epoch.js';
+import { FIRST_VERSION } from '../model/cluster-version.js';
+import { isRollcallError, RollcallError } from '../model/errors.js';
+import type { MemberId } from '../model/ids.js';
+import type { RecentLog } from '../model/log-buffer.js';
+import { refusal } from '../model/membership.js';
+import { asNamespace } from '../model/namespace.js';
+import type { PeerProof } from '../model/peer-messages.js';
+import type { JoinSecret } from '../security/auth/join-secret.js';
+import { RefusalLog } from '../security/log-throttle.js';
+import type { TlsMode } from '../security/tls/acceptor.js';
+import type { WatchedCredentials } from '../security/tls/reloader.js';
 import { mintMemberId, NO_MEMBERS } from '../storage/identity.js';
 import { createCryptoRandom, type MemberStorage, openStorage } from '../storage/open.js';
-import { systemTime } from '../time/system.js';
-import { within } from '../time/waiting.js';
+import { isAnswering } from '../transport/bootstrap.js';
 import { joinCluster } from '../transport/joining.js';
-import { isAnswering } from '../transport/meeting.js';
-import { Prover } from '../transport/proof/prover.js';
+import { Prover } from '../transport/peer-auth.js';
 import { createSocketTransport, type SocketTransport } from '../transport/socket-transport.js';
-import type { TlsMode } from '../trust/acceptor.js';
-import type { JoinSecret } from '../trust/join-secret.js';
-import { RefusalLog } from '../trust/refusal-log.js';
-import type { WatchedCredentials } from '../trust/watched-credentials.js';
-import { isRollcallError, RollcallError } from '../types/errors.js';
-import { DEFAULT_CLUSTER } from '../types/history.js';
-import type { MemberId } from '../types/ids.js';
-import { refusal } from '../types/membership.js';
-import { asNamespace } from '../types/namespace.js';
-import type { PeerProof } from '../types/peer.js';
-import type { Logger, Time } from '../types/ports.js';
-import type { RecentLog } from '../types/recent-log.js';
-import { FIRST_VERSION } from '../types/version.js';
-import { Connections } from './connections.js';
-import { type DiskSpace, watchDiskSpace } from './disk/disk-space.js';
-import { type DoorPlan, type Examining, inNamespace, type OpenDoor } from './door.js';
+import { lackNotice } from './condition-logger.js';
+import { Connections } from './connection-limiter.js';
 import {
   type InitialMember,
   ignoredMembers,
   keepPrivate,
   ownerProblem,
   writeOwnerToken,
-} from './folder.js';
+} from './data-dir.js';
+import { createExaminer } from './diagnostics/self-check.js';
+import { type DiskSpace, watchDiskSpace } from './disk/disk-space.js';
 import { Fenced, FencingLimit } from './integrity/integrity.js';
-import { createExaminer } from './machine/examiner.js';
 import { type AssembledMember, assembleMember } from './member.js';
 import { endedError } from './membership/plan.js';
 import { createMetrics, type Metrics } from './metrics/metrics.js';
-import { createReader } from './metrics/reading.js';
-import { lackNotice } from './notices.js';
+import { createReader } from './metrics/scrape-snapshot.js';
 import { unheard } from './peers.js';
+import { type DoorPlan, type Examining, inNamespace, type OpenDoor } from './protocol.js';
 import type { Service } from './service.js';
 import { DEFAULT_TUNING, type Tuning } from './tuning.js';
 

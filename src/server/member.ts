@@ -5,27 +5,27 @@
  * to the outside are ports; the simulator drives this very class.
  */
 
+import type { Logger, Random, Time } from '../lib/environment.js';
+import { pause, startTimer } from '../lib/time/timeout.js';
+import { DEFAULT_CLUSTER, type History } from '../model/cluster-epoch.js';
+import { isRollcallError, RollcallError } from '../model/errors.js';
+import type { MemberId } from '../model/ids.js';
+import { fullName, rootFor } from '../model/namespace.js';
+import type { PeerMessage, Remembered } from '../model/peer-messages.js';
+import type { Configuration } from '../model/raft-log.js';
 import { RAFT_LIMITS_DEFAULT, type RaftLimits } from '../raft/raft.js';
 import type { MemberStorage } from '../storage/open.js';
 import type { LogStore } from '../storage/wal.js';
-import { pause, startTimer } from '../time/waiting.js';
 import type { CheckpointRequest, Transport, TransportHandler } from '../transport/transport.js';
-import { isRollcallError, RollcallError } from '../types/errors.js';
-import { DEFAULT_CLUSTER, type History } from '../types/history.js';
-import type { MemberId } from '../types/ids.js';
-import type { Configuration } from '../types/log.js';
-import { fullName, rootFor } from '../types/namespace.js';
-import type { PeerMessage, Remembered } from '../types/peer.js';
-import type { Logger, Random, Time } from '../types/ports.js';
-import { listCallers } from './clients/callers.js';
-import { Connections } from './connections.js';
+import { listCallers } from './clients/subscribers.js';
+import { createNotices } from './condition-logger.js';
+import { Connections } from './connection-limiter.js';
 import { Core, type CoreOptions, type Effects, type Persist } from './core.js';
 import type { DiskSpace } from './disk/disk-space.js';
 import { watchLogDisk } from './disk/log-disk.js';
 import { describeOddity, lossOf, recordFencing } from './integrity/integrity.js';
+import { PassedQuestions } from './member-forwarding.js';
 import { endedError, removedText } from './membership/plan.js';
-import { createNotices } from './notices.js';
-import { PassedQuestions } from './passed-questions.js';
 import { backupBlocks } from './replica/backup.js';
 import { Checkpointer } from './replica/checkpointer.js';
 import { type Installed, Installer, recoverMember } from './replica/recovery.js';

@@ -2,19 +2,20 @@
  * Who the other members are, and what is known of them without asking: what each said of itself last, and when
  * anything was heard of it. Tells who could take over the lead.
  */
-import type { Raft } from '../raft/raft.js';
-import { asIndex, type Index, type MemberId, NO_INDEX, NO_TERM, type Term } from '../types/ids.js';
+
+import type { Clock } from '../lib/environment.js';
+import { FIRST_VERSION } from '../model/cluster-version.js';
+import { asIndex, type Index, type MemberId, NO_INDEX, NO_TERM, type Term } from '../model/ids.js';
 import {
   DRAIN_WAIT_MS_MAX,
   DRAIN_WAIT_MS_MIN,
   SLOW_READERS_TOLD_MAX,
   SLOW_READERS_WITHIN_MS,
-} from '../types/limits.js';
-import type { Configuration, ConfiguredMember } from '../types/log.js';
-import type { RaftMessage } from '../types/message.js';
-import type { MemberStatus, PeerMessage, Remembered, SlowReader } from '../types/peer.js';
-import type { Clock } from '../types/ports.js';
-import { FIRST_VERSION } from '../types/version.js';
+} from '../model/limits.js';
+import type { MemberStatus, PeerMessage, Remembered, SlowReader } from '../model/peer-messages.js';
+import type { Configuration, ConfiguredMember } from '../model/raft-log.js';
+import type { RaftMessage } from '../model/raft-messages.js';
+import type { Raft } from '../raft/raft.js';
 import type { Readers } from './service.js';
 
 interface HeardStatus {

@@ -1,12 +1,10 @@
 /** What may be asked of the state, and what is answered. When a read runs is another's: `clients/reads.ts`. */
 
-import type { RuleChange, ServiceLoss } from '../tree/rights-lost.js';
-import type { ClaimPreview } from '../tree/tree.js';
-import type { NamespaceView } from '../tree/view.js';
-import type { AccessMode, NamedRule, Verb, Verdict } from '../types/access.js';
-import type { Register } from '../types/command.js';
-import type { Revision, SessionId } from '../types/ids.js';
-import type { InstanceFilter, RememberedSuspect } from '../types/instance.js';
+import type { AccessMode, NamedRule, Verb, Verdict } from '../model/access.js';
+import type { Departure, PastValue, ShownAct } from '../model/audit-records.js';
+import type { Register } from '../model/command.js';
+import type { Revision, SessionId } from '../model/ids.js';
+import type { InstanceFilter, RememberedSuspect } from '../model/instance.js';
 import type {
   AclEntry,
   Creation,
@@ -15,12 +13,14 @@ import type {
   OverrideOf,
   QuotaUsage,
   TreeNode,
-} from '../types/node.js';
-import type { Refused } from '../types/outcome.js';
-import type { Departure, PastValue, ShownAct } from '../types/record.js';
-import type { ServiceHealth } from '../types/service-health.js';
-import type { SessionInfo, TtlSession } from '../types/session.js';
-import type { ServiceSettings } from '../types/settings.js';
+} from '../model/node.js';
+import type { Refused } from '../model/outcome.js';
+import type { ServiceHealth } from '../model/service-health.js';
+import type { SessionInfo, TtlSession } from '../model/session.js';
+import type { ServiceSettings } from '../model/settings.js';
+import type { RuleChange, ServiceLoss } from '../state/rbac/revocation.js';
+import type { ClaimPreview } from '../state/state-machine.js';
+import type { NamespaceView } from '../state/view.js';
 
 interface About<Type> {
   readonly type: Type;

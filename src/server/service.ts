@@ -4,21 +4,22 @@
  * no promise per operation. Behind it live the order of each connection (pipelined reads and writes,
  * event before newer read), forwarding to the leader, sessions and watches, once for all doors.
  */
-import type { TreeFigures } from '../tree/view.js';
-import type { AccessMode, ExpiringToken, IssuerRule, TokenRule, Verb } from '../types/access.js';
-import type { CallersPage } from '../types/callers.js';
-import type { CallsPage, CallsQuestion, ServiceReport } from '../types/calls.js';
-import type { CommandKind } from '../types/command.js';
-import type { ErrorCode, FailureOutcome } from '../types/errors.js';
-import type { EventBatch } from '../types/event.js';
-import type { History } from '../types/history.js';
-import type { Revision, SessionId } from '../types/ids.js';
-import type { MembershipAnswer, MembershipRequest } from '../types/membership.js';
-import type { TreeNode } from '../types/node.js';
-import type { Outcome } from '../types/outcome.js';
-import type { MemberStatus, PassedQuestion } from '../types/peer.js';
-import type { Timeline } from '../types/timeline.js';
-import type { Connections } from './connections.js';
+
+import type { AccessMode, ExpiringToken, IssuerRule, TokenRule, Verb } from '../model/access.js';
+import type { CallsPage, CallsQuestion, ServiceReport } from '../model/call-stats.js';
+import type { History } from '../model/cluster-epoch.js';
+import type { Timeline } from '../model/cluster-events.js';
+import type { CommandKind } from '../model/command.js';
+import type { ErrorCode, FailureOutcome } from '../model/errors.js';
+import type { EventBatch } from '../model/event.js';
+import type { Revision, SessionId } from '../model/ids.js';
+import type { MembershipAnswer, MembershipRequest } from '../model/membership.js';
+import type { TreeNode } from '../model/node.js';
+import type { Outcome } from '../model/outcome.js';
+import type { MemberStatus, PassedQuestion } from '../model/peer-messages.js';
+import type { CallersPage } from '../model/subscribers.js';
+import type { TreeFigures } from '../state/view.js';
+import type { Connections } from './connection-limiter.js';
 import type { Answer, Query } from './query.js';
 
 export interface Service {
@@ -31,7 +32,7 @@ export interface Service {
   readonly access: Access;
   /** A connection arrives. Everything for it goes to `sink` until `close`. */
   attach(options: AttachOptions, sink: Sink): Attachment;
-  /** What may be written into log and state now (`types/version.ts`); it never falls. */
+  /** What may be written into log and state now (`model/cluster-version.ts`); it never falls. */
   readonly clusterVersion: number;
   status(): ServiceStatus;
   /** Every configured member, with what it last said of itself. */
@@ -140,7 +141,7 @@ export interface AttachOptions {
   readonly followsMembers?: boolean;
   /**
    * For ZooKeeper's clients: suspects whose session timed out do not exist in its point reads, ACL
-   * reads, counts and node writes (`tree/hidden.ts`). Its adapter applies `visibleEventType`.
+   * reads, counts and node writes (`state/hidden.ts`). Its adapter applies `visibleEventType`.
    */
   readonly hidesSuspects?: boolean;
   /** Its watches are the member's own bookkeeping, and do not count as subscribers of a service. */

@@ -1,4 +1,6 @@
 /** How often a member does what. Production values here; simulations draw their own. */
+
+import { KNOWN_VERSION } from '../model/cluster-version.js';
 import {
   CHECKPOINT_BYTES,
   CHECKPOINT_ENTRIES,
@@ -10,8 +12,7 @@ import {
   SESSIONS_MAX,
   WATCHES_MAX,
   WATCHES_TOLD_AT_ONCE_MAX,
-} from '../types/limits.js';
-import { KNOWN_VERSION } from '../types/version.js';
+} from '../model/limits.js';
 
 export type Tuning = Readonly<typeof DEFAULT_TUNING>;
 

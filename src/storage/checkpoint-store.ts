@@ -4,8 +4,8 @@
  * came with an installed snapshot names the directory it needs; a start that finds the pointer behind
  * completes the switch.
  */
-import { assert } from '../types/assert.js';
-import type { Disk } from '../types/ports.js';
+import { assert } from '../lib/assert.js';
+import type { Disk } from '../lib/environment.js';
 import {
   type CheckpointMeta,
   type Row,

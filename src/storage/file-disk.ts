@@ -6,9 +6,9 @@
 import { constants, write, writev } from 'node:fs';
 import { type FileHandle, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { PRIVATE_FILE } from '../folders/make.js';
-import { syncDirectory } from '../folders/write.js';
-import type { Disk, DiskFile } from '../types/ports.js';
+import type { Disk, DiskFile } from '../lib/environment.js';
+import { syncDirectory } from '../lib/fs/atomic-write.js';
+import { PRIVATE_FILE } from '../lib/fs/directories.js';
 
 /** Elsewhere the flag is missing, or promises less than a sync. */
 const WRITES_THROUGH = process.platform === 'linux';

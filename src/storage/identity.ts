@@ -5,12 +5,12 @@
  * the directory does not know how often the member was started since.
  */
 
-import { RollcallError } from '../types/errors.js';
-import { type History, historyFrom, historyToken, parseHistory } from '../types/history.js';
-import { asMemberId, type MemberId } from '../types/ids.js';
-import type { Configuration, ConfiguredMember } from '../types/log.js';
-import type { Disk, Random } from '../types/ports.js';
-import { beforeFirstRelease, FIRST_VERSION } from '../types/version.js';
+import type { Disk, Random } from '../lib/environment.js';
+import { type History, historyFrom, historyToken, parseHistory } from '../model/cluster-epoch.js';
+import { beforeFirstRelease, FIRST_VERSION } from '../model/cluster-version.js';
+import { RollcallError } from '../model/errors.js';
+import { asMemberId, type MemberId } from '../model/ids.js';
+import type { Configuration, ConfiguredMember } from '../model/raft-log.js';
 import { countField, fieldOf, readStoredJson, textField, writeStoredJson } from './stored-json.js';
 
 export interface Identity {

@@ -6,9 +6,9 @@
 import { readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { BatchOperation, Level } from 'level';
-import { makeDirectory, PRIVATE_FOLDER } from '../folders/make.js';
-import { syncDirectory } from '../folders/write.js';
-import { assert } from '../types/assert.js';
+import { assert } from '../lib/assert.js';
+import { syncDirectory } from '../lib/fs/atomic-write.js';
+import { makeDirectory, PRIVATE_FOLDER } from '../lib/fs/directories.js';
 import { verifyLevelFiles } from './level/verify.js';
 import {
   type CheckpointMeta,

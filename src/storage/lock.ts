@@ -6,7 +6,7 @@
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Level } from 'level';
-import { makeDirectory, PRIVATE_FOLDER } from '../folders/make.js';
+import { makeDirectory, PRIVATE_FOLDER } from '../lib/fs/directories.js';
 
 const LOCK_FILE = 'LOCK';
 const HOLDER_FILE = 'holder';

@@ -4,8 +4,8 @@
  * sync leaves bytes that can be read and never become durable; reads and writes may go astray as its
  * `faults` say. After `crash` or `kill` whoever held the disk is gone: none of its calls settles any more.
  */
-import { assert } from '../types/assert.js';
-import type { Disk, DiskFile, Random } from '../types/ports.js';
+import { assert } from '../lib/assert.js';
+import type { Disk, DiskFile, Random } from '../lib/environment.js';
 
 /** `sync`: the part of a write that makes it durable. */
 export type DiskOperation = keyof Disk | keyof DiskFile | 'sync';

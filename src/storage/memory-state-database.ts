@@ -3,8 +3,8 @@
  * prefix does, and whoever held a directory before the crash gets no answer any more. The description of
  * the checkpoint is the row with the empty key, as bytes, so that tests can damage it too.
  */
-import { assert } from '../types/assert.js';
-import type { Random } from '../types/ports.js';
+import { assert } from '../lib/assert.js';
+import type { Random } from '../lib/environment.js';
 import {
   type CheckpointMeta,
   decodeStoredMeta,

@@ -6,22 +6,22 @@
  */
 
 import { randomInt } from 'node:crypto';
-import { makeDirectory, PRIVATE_FOLDER } from '../folders/make.js';
-import { systemTime } from '../time/system.js';
-import { assert } from '../types/assert.js';
-import type { SnapshotMeta } from '../types/log.js';
-import type { Clock, Disk, Random, Time } from '../types/ports.js';
-import { FIRST_VERSION } from '../types/version.js';
+import { assert } from '../lib/assert.js';
+import type { Clock, Disk, Random, Time } from '../lib/environment.js';
+import { makeDirectory, PRIVATE_FOLDER } from '../lib/fs/directories.js';
+import { systemTime } from '../lib/time/system-clock.js';
+import { FIRST_VERSION } from '../model/cluster-version.js';
+import type { SnapshotMeta } from '../model/raft-log.js';
 import {
   type CheckpointMeta,
   type CheckpointStore,
   openCheckpointStore,
 } from './checkpoint-store.js';
+import { settleDirectory } from './data-dir-swap.js';
 import { createFileDisk } from './file-disk.js';
 import { type Identity, nextBoot, readIdentity, writeIdentity } from './identity.js';
 import { createLevelDatabases } from './level-state-database.js';
 import { lockDirectory } from './lock.js';
-import { settleDirectory } from './replacement.js';
 import { StateDamage, type StateDatabases } from './state-database.js';
 import { type LogStore, openWal, type RecoveredLog } from './wal.js';
 

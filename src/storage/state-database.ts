@@ -6,9 +6,9 @@
 
 import { crc32 } from 'node:zlib';
 import { decodeCheckpointMeta, encodeCheckpointMeta } from '../codec/checkpoint.js';
-import type { CheckpointMeta, CheckpointRow as Row } from '../types/log.js';
+import type { CheckpointMeta, CheckpointRow as Row } from '../model/raft-log.js';
 
-export type { CheckpointMeta, CheckpointRow as Row } from '../types/log.js';
+export type { CheckpointMeta, CheckpointRow as Row } from '../model/raft-log.js';
 
 /** A piece of a batch, in which each key is named once. Its bytes are read before the next piece is asked for. */
 export interface RowSlice {

@@ -3,7 +3,7 @@
  * the old text or the new one, or learns that what it found is neither.
  */
 import { crc32 } from 'node:zlib';
-import type { Disk, DiskFile } from '../types/ports.js';
+import type { Disk, DiskFile } from '../lib/environment.js';
 
 export type StoredJson =
   | { readonly type: 'missing' }

@@ -4,12 +4,12 @@
  * the member stops, and the next start finds out what is on the disk.
  */
 
-import { ByteWriter } from '../codec/cursor.js';
-import { assert } from '../types/assert.js';
-import type { ClusterId, Index, MemberId } from '../types/ids.js';
-import { LOG_FRAME_BYTES_MAX, LOG_SEGMENT_BYTES } from '../types/limits.js';
-import type { Configuration, HardState, LogWrite, Run, SnapshotMeta } from '../types/log.js';
-import type { Clock, Disk, Random, Time } from '../types/ports.js';
+import { ByteWriter } from '../codec/byte-buffer.js';
+import { assert } from '../lib/assert.js';
+import type { Clock, Disk, Random, Time } from '../lib/environment.js';
+import type { ClusterId, Index, MemberId } from '../model/ids.js';
+import { LOG_FRAME_BYTES_MAX, LOG_SEGMENT_BYTES } from '../model/limits.js';
+import type { Configuration, HardState, LogWrite, Run, SnapshotMeta } from '../model/raft-log.js';
 import {
   type LogExtent,
   type LogPosition,

@@ -4,17 +4,17 @@
  */
 import { connect } from '../client/connect.js';
 import type { Client, ClientOptions } from '../client/types.js';
+import type { Random } from '../lib/environment.js';
+import { ownTimers } from '../lib/time/system-clock.js';
+import { checkNames } from '../model/check-options.js';
+import { firstHistory } from '../model/cluster-epoch.js';
+import { RollcallError } from '../model/errors.js';
 import { mintMemberId } from '../storage/identity.js';
 import { createCryptoRandom } from '../storage/open.js';
-import { ownTimers } from '../time/system.js';
-import { clusterIdOf } from '../transport/meeting.js';
+import { clusterIdOf } from '../transport/bootstrap.js';
 import { CALM_POLICY, MemoryNetwork } from '../transport/memory-network.js';
-import { RollcallError } from '../types/errors.js';
-import { firstHistory } from '../types/history.js';
-import { checkNames } from '../types/options.js';
-import type { Random } from '../types/ports.js';
+import { Stoppable } from './fake-process.js';
 import { type ClusterPlan, MemoryMember, TEST_TUNING } from './member.js';
-import { Stoppable } from './stoppable.js';
 
 /** Of a cluster for tests. */
 export interface TestClusterOptions {

@@ -7,19 +7,19 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { VERSION } from '../gen/version.js';
-import type { DoorMetrics, DoorOpener, OpenDoor } from '../server/door.js';
+import type { Logger, Random } from '../lib/environment.js';
+import { ownTimers, systemTime } from '../lib/time/system-clock.js';
+import type { History } from '../model/cluster-epoch.js';
+import type { ConfiguredMember } from '../model/raft-log.js';
 import { assembleMember, type Member } from '../server/member.js';
+import type { DoorMetrics, DoorOpener, OpenDoor } from '../server/protocol.js';
 import { DEFAULT_TUNING, type Tuning } from '../server/tuning.js';
 import { MemoryDisk } from '../storage/memory-disk.js';
 import { MemoryStateDatabases } from '../storage/memory-state-database.js';
 import { type MemberStorage, openMemoryStorage } from '../storage/open.js';
-import { ownTimers, systemTime } from '../time/system.js';
 import type { MemoryNetwork } from '../transport/memory-network.js';
 import type { Transport, TransportHandler } from '../transport/transport.js';
-import type { History } from '../types/history.js';
-import type { ConfiguredMember } from '../types/log.js';
-import type { Logger, Random } from '../types/ports.js';
-import { Stoppable } from './stoppable.js';
+import { Stoppable } from './fake-process.js';
 
 export interface ClusterPlan {
   readonly history: History;
@@ -39,9 +39,10 @@ interface RelayedDoor {
 
 /** By name. The package for programs carries no other: the list of all doors would bring them along. */
 const DOORS = {
-  client: async (): Promise<DoorOpener> => (await import('../doors/grpc/server.js')).openGrpcDoor,
+  client: async (): Promise<DoorOpener> =>
+    (await import('../protocols/grpc/server.js')).openGrpcDoor,
   zookeeper: async (): Promise<DoorOpener> =>
-    (await import('../doors/zookeeper/server.js')).openZooKeeperDoor,
+    (await import('../protocols/zookeeper/server.js')).openZooKeeperDoor,
 };
 
 const SEGMENT_BYTES = 1024 * 1024;

@@ -3,9 +3,9 @@
 import { lookup, Resolver } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { formatHostPort, type HostPort, parseHostPort } from '../types/address.js';
-import { RollcallError } from '../types/errors.js';
-import { NAME_ADDRESSES_MAX } from '../types/limits.js';
+import { formatHostPort, type HostPort, parseHostPort } from '../lib/net/address.js';
+import { RollcallError } from '../model/errors.js';
+import { NAME_ADDRESSES_MAX } from '../model/limits.js';
 
 /** The same place with an IP literal for a host. Throws RollcallError UNAVAILABLE. */
 export async function resolveHostPort(text: string): Promise<HostPort> {

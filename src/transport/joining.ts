@@ -5,20 +5,25 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { type sendUnaryData, status } from '@grpc/grpc-js';
-import { identityProblem } from '../trust/identity.js';
-import { memberNamed, signature } from '../types/access.js';
+import type { Logger } from '../lib/environment.js';
 import {
   formatHostPort,
   hostOf,
   isLoopback,
   parseHostPort,
   plainAddress,
-} from '../types/address.js';
-import { RollcallError } from '../types/errors.js';
-import { DEFAULT_CLUSTER, type History, historyToken, isSameHistory } from '../types/history.js';
-import { asMemberId } from '../types/ids.js';
-import type { ConfiguredMember } from '../types/log.js';
-import type { Logger } from '../types/ports.js';
+} from '../lib/net/address.js';
+import { memberNamed, signature } from '../model/access.js';
+import {
+  DEFAULT_CLUSTER,
+  type History,
+  historyToken,
+  isSameHistory,
+} from '../model/cluster-epoch.js';
+import { RollcallError } from '../model/errors.js';
+import { asMemberId } from '../model/ids.js';
+import type { ConfiguredMember } from '../model/raft-log.js';
+import { identityProblem } from '../security/tls/uri-identity.js';
 import { resolvePlaces } from './address.js';
 import {
   askOnce,
@@ -29,7 +34,7 @@ import {
   PEER_SERVICE,
   toMessage,
 } from './grpc/service.js';
-import type { Prover } from './proof/prover.js';
+import type { Prover } from './peer-auth.js';
 import type { TransportHandler } from './transport.js';
 
 export interface JoinOptions {

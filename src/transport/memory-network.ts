@@ -4,14 +4,14 @@
  * `schedule`; the same calls and the same policy give the same run.
  */
 import { decodePeerMessages, PEER_PROTOCOL_VERSION } from '../codec/peer.js';
-import { assert } from '../types/assert.js';
-import { RollcallError } from '../types/errors.js';
-import { type History, isLaterHistory } from '../types/history.js';
-import type { MemberId } from '../types/ids.js';
-import { PEER_FRAME_BYTES_MAX } from '../types/limits.js';
-import type { ConfiguredMember } from '../types/log.js';
-import type { PassedQuestion, PeerMessage } from '../types/peer.js';
-import type { Random } from '../types/ports.js';
+import { assert } from '../lib/assert.js';
+import type { Random } from '../lib/environment.js';
+import { type History, isLaterHistory } from '../model/cluster-epoch.js';
+import { RollcallError } from '../model/errors.js';
+import type { MemberId } from '../model/ids.js';
+import { PEER_FRAME_BYTES_MAX } from '../model/limits.js';
+import type { PassedQuestion, PeerMessage } from '../model/peer-messages.js';
+import type { ConfiguredMember } from '../model/raft-log.js';
 import {
   type CheckpointChunk,
   type CheckpointRequest,

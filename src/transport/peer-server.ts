@@ -15,16 +15,16 @@ import {
   status,
   type UntypedServiceImplementation,
 } from '@grpc/grpc-js';
-import { type Listening, listenOnAll } from '../rpc/listen.js';
-import * as spoken from '../trust/spoken.js';
-import { hostOf, originOf, parseHostPort } from '../types/address.js';
-import { RollcallError } from '../types/errors.js';
-import type { MemberId } from '../types/ids.js';
+import { hostOf, originOf, parseHostPort } from '../lib/net/address.js';
+import { RollcallError } from '../model/errors.js';
+import type { MemberId } from '../model/ids.js';
 import {
   PEER_CONNECTIONS_MAX,
   PEER_QUESTION_BYTES_MAX,
   PEER_STREAMS_MAX,
-} from '../types/limits.js';
+} from '../model/limits.js';
+import { type Listening, listenOnAll } from '../rpc/listen.js';
+import * as spoken from '../security/tls/sniff.js';
 import {
   type AskAnswerMessage,
   type AskMessage,
@@ -35,15 +35,15 @@ import {
   type MeetMessage,
   PEER_SERVICE,
 } from './grpc/service.js';
+import { turnAway } from './link/connection.js';
 import { firstKindOf, PREFACE } from './link/frame.js';
-import { turnAway } from './link/wire.js';
 import {
   acceptTls,
   type Introduction,
   type ProvenMember,
   type Prover,
   Refusal,
-} from './proof/prover.js';
+} from './peer-auth.js';
 
 export type MeetCall = ServerUnaryCall<MeetMessage, MeetMessage>;
 

@@ -8,16 +8,17 @@ import type { Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type ServiceError, type sendUnaryData, status } from '@grpc/grpc-js';
 import { PEER_PROTOCOL_VERSION } from '../codec/peer.js';
-import { RefusalLog, type Refused } from '../trust/refusal-log.js';
-import { assert } from '../types/assert.js';
-import { RollcallError } from '../types/errors.js';
-import { DEFAULT_CLUSTER, type History, isSameHistory } from '../types/history.js';
-import { asMemberId, type MemberId } from '../types/ids.js';
-import type { ConfiguredMember } from '../types/log.js';
-import type { PassedQuestion, PeerHello, PeerMessage } from '../types/peer.js';
-import type { Logger } from '../types/ports.js';
-import { KNOWN_VERSION } from '../types/version.js';
+import { assert } from '../lib/assert.js';
+import type { Logger } from '../lib/environment.js';
+import { DEFAULT_CLUSTER, type History, isSameHistory } from '../model/cluster-epoch.js';
+import { KNOWN_VERSION } from '../model/cluster-version.js';
+import { RollcallError } from '../model/errors.js';
+import { asMemberId, type MemberId } from '../model/ids.js';
+import type { PassedQuestion, PeerHello, PeerMessage } from '../model/peer-messages.js';
+import type { ConfiguredMember } from '../model/raft-log.js';
+import { RefusalLog, type Refused } from '../security/log-throttle.js';
 import { resolveHostPort } from './address.js';
+import { type Founded, Meeting, type MeetingOptions, whoAnswers } from './bootstrap.js';
 import {
   type AskAnswerMessage,
   answerPeer,
@@ -30,10 +31,10 @@ import {
   serveChunks,
 } from './grpc/service.js';
 import { answerJoin } from './joining.js';
-import { AcceptedLink } from './link/accepted.js';
+import { turnAway } from './link/connection.js';
+import { AcceptedLink } from './link/inbound.js';
 import { PeerLink } from './link/peer-link.js';
-import { turnAway } from './link/wire.js';
-import { type Founded, Meeting, type MeetingOptions, whoAnswers } from './meeting.js';
+import { type Introduction, Prover } from './peer-auth.js';
 import {
   type AskCall,
   type JoinCall,
@@ -41,7 +42,6 @@ import {
   type PeerCalls,
   type PeerServer,
 } from './peer-server.js';
-import { type Introduction, Prover } from './proof/prover.js';
 import {
   addTraffic,
   type CheckpointChunk,

@@ -3,15 +3,20 @@
  * sender; on one established link, appends and forwards keep their order while votes, heartbeats and answers
  * may overtake them. Implementations: `socket-transport.ts`, and `memory-network.ts` for the simulator.
  */
-import { ByteWriter } from '../codec/cursor.js';
+import { ByteWriter } from '../codec/byte-buffer.js';
 import { encodePeerMessage, estimateBytes } from '../codec/peer.js';
-import { type History, historyToken, isLaterHistory, isSameHistory } from '../types/history.js';
-import type { Index, MemberId, Term } from '../types/ids.js';
-import { PEER_CHUNK_BYTES } from '../types/limits.js';
-import type { ConfiguredMember } from '../types/log.js';
-import type { MembershipAnswer, MembershipRequest } from '../types/membership.js';
-import type { PassedQuestion, PeerHello, PeerMessage, Remembered } from '../types/peer.js';
-import type { Introduction } from './proof/prover.js';
+import {
+  type History,
+  historyToken,
+  isLaterHistory,
+  isSameHistory,
+} from '../model/cluster-epoch.js';
+import type { Index, MemberId, Term } from '../model/ids.js';
+import { PEER_CHUNK_BYTES } from '../model/limits.js';
+import type { MembershipAnswer, MembershipRequest } from '../model/membership.js';
+import type { PassedQuestion, PeerHello, PeerMessage, Remembered } from '../model/peer-messages.js';
+import type { ConfiguredMember } from '../model/raft-log.js';
+import type { Introduction } from './peer-auth.js';
 
 export interface Transport {
   /** HOST:PORT that it really listens on. */

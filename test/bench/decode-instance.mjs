@@ -3,13 +3,14 @@
  * more than parsing its JSON. Medians of alternating rounds. Exits with 1 above the allowed ratio.
  * Usage: npm run build && node test/bench/decode-instance.mjs
  */
+
+import { wholeSpec } from '../../dist/catalog/spec.js';
 import {
   decodeInstance,
   decodePlace,
   encodeInstance,
   instancePath,
 } from '../../dist/codec/instance.js';
-import { wholeSpec } from '../../dist/roll/spec.js';
 import { statFrom } from '../../dist/rpc/convert.js';
 import { median } from './summary.mjs';
 

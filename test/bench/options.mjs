@@ -10,7 +10,7 @@ workloads (default: all)  ${WORKLOADS.map(({ name }) => name).join(' ')}
 
   --rounds N          how often each is measured, in turn (3)
   --beside NAME       measure a peer with the same generators, in the same rounds: ${PEERS.join(', ')}
-  --compare           whatever a peer can do too, beside all peers; when it is all of it, into docs/performance.md
+  --compare           whatever a peer can do too, beside all peers; when it is all of it, into docs/reference/performance.md
   --case TEXT         only cases whose label contains this
   --seconds N         how long one measurement lasts (5)
   --watchers N,N      numbers of subscribers for fanout and zk-fanout (10,100,1000,3000)
@@ -51,7 +51,7 @@ const OPTIONS = {
   help: { type: 'boolean', short: 'h', default: false },
 };
 
-const PAGE = 'docs/performance.md';
+const PAGE = 'docs/reference/performance.md';
 const COMPARABLE = WORKLOADS.filter(({ systems }) => systems.some((name) => PEERS.includes(name)));
 
 /** Throws with what is wrong. */

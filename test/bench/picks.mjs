@@ -3,13 +3,14 @@
  * the policy alone and for a whole view with health and layers: medians of rounds, in one process, on built code.
  * Usage: node test/bench/picks.mjs [-- <policy>…]
  */
+
+import { SILENT } from '../../dist/catalog/service-view.js';
 import { Loads } from '../../dist/client/balancers/loads.js';
 import { createPolicy } from '../../dist/client/balancers/policies.js';
 import { systemRandom } from '../../dist/client/core/random.js';
 import { Balancing } from '../../dist/client/discovery/balancing.js';
-import { balancingTerms } from '../../dist/client/discovery/terms.js';
-import { SILENT } from '../../dist/roll/view.js';
-import { POLICY_NAMES } from '../../dist/types/settings.js';
+import { balancingTerms } from '../../dist/client/discovery/balancing-config.js';
+import { POLICY_NAMES } from '../../dist/model/settings.js';
 
 const SIZES = [10, 1_000, 20_000];
 const ROUNDS = 9;

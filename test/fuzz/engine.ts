@@ -4,7 +4,7 @@
  * stays broken.
  */
 import { performance } from 'node:perf_hooks';
-import type { Random } from '../../src/types/ports.js';
+import type { Random } from '../../src/lib/environment.js';
 import type { Coverage } from './coverage.js';
 import { mutate } from './mutate.js';
 import type { Target } from './target.js';

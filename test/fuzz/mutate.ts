@@ -1,5 +1,5 @@
 /** Makes inputs out of inputs: small hurts to valid bytes, parts of one in another, numbers at their bounds. */
-import type { Random } from '../../src/types/ports.js';
+import type { Random } from '../../src/lib/environment.js';
 
 /** Larger inputs find nothing that smaller ones do not, but slowly. */
 export const INPUT_BYTES_MAX = 4_096;

@@ -2,8 +2,9 @@
  * A member's own clock: its rate may change at any time, its wall time may be set to anything, and while its
  * machine is suspended its monotonic time stands still. Monotonic time never goes back.
  */
-import { TIMER_MS_MAX } from '../../src/time/system.js';
-import type { Clock, Time } from '../../src/types/ports.js';
+
+import type { Clock, Time } from '../../src/lib/environment.js';
+import { TIMER_MS_MAX } from '../../src/lib/time/system-clock.js';
 import type { SimProcess } from './process.js';
 import type { SeededRandom, World } from './world.js';
 

@@ -1,8 +1,9 @@
 /** The members of one run over their network, drawn from the swarm, and the list of what must not have been. */
+
+import { firstHistory, historyToken } from '../../src/model/cluster-epoch.js';
+import { asClusterId, asMemberId, type ClusterId } from '../../src/model/ids.js';
+import type { Configuration } from '../../src/model/raft-log.js';
 import { MemoryNetwork } from '../../src/transport/memory-network.js';
-import { firstHistory, historyToken } from '../../src/types/history.js';
-import { asClusterId, asMemberId, type ClusterId } from '../../src/types/ids.js';
-import type { Configuration } from '../../src/types/log.js';
 import { Recorder } from './checkers/recorder.js';
 import { Links } from './links.js';
 import { joinOnStart } from './newcomer.js';

@@ -3,6 +3,8 @@
  * while someone writes to the others. It watches at every step that leaders and states never contradict.
  */
 import { encodeBody } from '../../src/codec/command.js';
+import type { LogEvent } from '../../src/lib/environment.js';
+import { asMemberId, type MemberId } from '../../src/model/ids.js';
 import type { Delivery } from '../../src/server/service.js';
 import { DEFAULT_TUNING, type Tuning } from '../../src/server/tuning.js';
 import { decodeOperations } from '../../src/storage/log/operation.js';
@@ -19,8 +21,6 @@ import {
   MemoryNetwork,
   NO_FAULTS,
 } from '../../src/transport/memory-network.js';
-import { asMemberId, type MemberId } from '../../src/types/ids.js';
-import type { LogEvent } from '../../src/types/ports.js';
 import { divergeState } from '../support/diverge.js';
 import { CLUSTER_ID, SimMember } from './sim-member.js';
 import { World } from './world.js';

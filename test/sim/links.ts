@@ -2,8 +2,9 @@
  * What each directed link between members does to frames: delay with a floor and a long tail, loss, copies that
  * come later, and frames that overtake. Links of one seed may differ from each other as much as seeds do.
  */
+
+import type { MemberId } from '../../src/model/ids.js';
 import type { Delivery, NetworkPolicy } from '../../src/transport/memory-network.js';
-import type { MemberId } from '../../src/types/ids.js';
 import { drawLink, type LinkTerms } from './swarm.js';
 import type { SeededRandom, World } from './world.js';
 

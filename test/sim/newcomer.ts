@@ -3,8 +3,8 @@
  * others to let it in until it is settled, and opens no door to clients before. A member that is reached may be anyone,
  * as with a list of addresses.
  */
-import { RollcallError } from '../../src/types/errors.js';
-import type { MembershipAnswer } from '../../src/types/membership.js';
+import { RollcallError } from '../../src/model/errors.js';
+import type { MembershipAnswer } from '../../src/model/membership.js';
 import type { SimCluster } from './parts.js';
 import type { Life, SimMember } from './sim-member.js';
 import type { SeededRandom } from './world.js';

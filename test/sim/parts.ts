@@ -1,8 +1,8 @@
 /** How the parts of one simulated run see each other: who uses the cluster, who disturbs it, who watches it. */
 
+import type { MemberId } from '../../src/model/ids.js';
+import type { Configuration } from '../../src/model/raft-log.js';
 import type { MemoryNetwork } from '../../src/transport/memory-network.js';
-import type { MemberId } from '../../src/types/ids.js';
-import type { Configuration } from '../../src/types/log.js';
 import type { Truth } from './checkers/history.js';
 import type { Recorder } from './checkers/recorder.js';
 import type { SimMember } from './sim-member.js';

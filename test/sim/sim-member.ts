@@ -3,6 +3,12 @@
  * memory. It can lose its power (un-synced bytes are kept, lost or torn), be killed, be stopped for a while,
  * and start again. Its clock runs at a rate of its own.
  */
+
+import type { Logger } from '../../src/lib/environment.js';
+import { firstHistory } from '../../src/model/cluster-epoch.js';
+import { asClusterId, type ClusterId, type MemberId } from '../../src/model/ids.js';
+import type { MembershipAnswer, MembershipRequest } from '../../src/model/membership.js';
+import type { ConfiguredMember } from '../../src/model/raft-log.js';
 import { RAFT_LIMITS_DEFAULT, type RaftLimits } from '../../src/raft/raft.js';
 import { Fenced } from '../../src/server/integrity/integrity.js';
 import { assembleMember, type Member } from '../../src/server/member.js';
@@ -18,11 +24,6 @@ import {
 } from '../../src/storage/open.js';
 import type { MemoryNetwork } from '../../src/transport/memory-network.js';
 import type { Transport } from '../../src/transport/transport.js';
-import { firstHistory } from '../../src/types/history.js';
-import { asClusterId, type ClusterId, type MemberId } from '../../src/types/ids.js';
-import type { ConfiguredMember } from '../../src/types/log.js';
-import type { MembershipAnswer, MembershipRequest } from '../../src/types/membership.js';
-import type { Logger } from '../../src/types/ports.js';
 import { SimClock, timeOf } from './clock.js';
 import { SimProcess } from './process.js';
 import { stoppable } from './stoppable.js';

@@ -1,5 +1,5 @@
 /** Remembers the frames that passed between members lately, so that they can come back when nobody expects them. */
-import type { MemberId } from '../../src/types/ids.js';
+import type { MemberId } from '../../src/model/ids.js';
 import type { World } from './world.js';
 
 export interface Frame {

@@ -1,5 +1,5 @@
 /** An operator's word about the cluster version, in virtual time. */
-import type { MembershipAnswer } from '../../src/types/membership.js';
+import type { MembershipAnswer } from '../../src/model/membership.js';
 import type { DamagedCluster } from './damage.js';
 
 export const BY = { who: 'ann', why: 'all is well' };

@@ -3,7 +3,7 @@
  * real time; after each event whatever its promises lead to is drained before the next one runs. The same
  * seed gives the same run.
  */
-import type { Clock, Random } from '../../src/types/ports.js';
+import type { Clock, Random } from '../../src/lib/environment.js';
 
 interface Event {
   readonly atMs: number;

@@ -1,9 +1,9 @@
 /** A backup as a member gives it out: of a state that was driven there. */
 import { encodeBackupHead, encodeRows } from '../../src/codec/checkpoint.js';
-import { firstHistory } from '../../src/types/history.js';
-import { asClusterId, asMemberId, asTerm } from '../../src/types/ids.js';
-import type { CheckpointRow } from '../../src/types/log.js';
-import { create, Driver, register } from './tree/driver.js';
+import { firstHistory } from '../../src/model/cluster-epoch.js';
+import { asClusterId, asMemberId, asTerm } from '../../src/model/ids.js';
+import type { CheckpointRow } from '../../src/model/raft-log.js';
+import { create, Driver, register } from './state/driver.js';
 
 export const LINEAGE = asClusterId('c'.repeat(32));
 export const VOTERS = ['r1', 'r2', 'r3'].map((name, i) => ({

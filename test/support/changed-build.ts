@@ -6,7 +6,7 @@
 import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { KNOWN_VERSION } from '../../src/types/version.js';
+import { KNOWN_VERSION } from '../../src/model/cluster-version.js';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 
@@ -21,7 +21,7 @@ export interface SourceChange {
 /** Other values of limits than those of production. */
 export function otherLimits(limits: Readonly<Record<string, number>>): SourceChange[] {
   return Object.entries(limits).map(([name, value]) => ({
-    file: 'types/limits.js',
+    file: 'model/limits.js',
     line: new RegExp(`export const ${name} = [^;]+;`),
     by: `export const ${name} = ${value};`,
   }));
@@ -29,7 +29,7 @@ export function otherLimits(limits: Readonly<Record<string, number>>): SourceCha
 
 /** The build of tomorrow: it knows one cluster version more, and quotas came with that. */
 export function nextBuild(): SourceChange[] {
-  const file = 'types/version.js';
+  const file = 'model/cluster-version.js';
   return [
     {
       file,

@@ -1,5 +1,5 @@
 import { afterAll, expect } from 'vitest';
-import { type CredentialFiles, readCredentials } from '../../src/trust/credentials.js';
+import { type CredentialFiles, readCredentials } from '../../src/security/tls/credentials.js';
 import { CertificateFolder, mint, mintAuthority } from './credentials.js';
 import { errorWith } from './errors.js';
 import { redact } from './redact.js';

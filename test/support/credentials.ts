@@ -2,8 +2,13 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { mintAuthority, mintClient, mintMember, type Pair } from '../../src/cli/cert/mint.js';
-import type { CredentialFiles } from '../../src/trust/credentials.js';
+import {
+  mintAuthority,
+  mintClient,
+  mintMember,
+  type Pair,
+} from '../../src/cli/commands/cert/mint.js';
+import type { CredentialFiles } from '../../src/security/tls/credentials.js';
 
 export { mintAuthority, type Pair };
 

@@ -2,7 +2,7 @@
  * Damage that no checksum sees: one row of a stored state is changed, and the digest stored beside it with
  * it. Only a comparison with other members can tell.
  */
-import { ByteWriter } from '../../src/codec/cursor.js';
+import { ByteWriter } from '../../src/codec/byte-buffer.js';
 import { decodeRow, writeRowValue } from '../../src/codec/row.js';
 import { LoadingTree } from '../../src/server/replica/recovery.js';
 import type { Row, StateDatabase } from '../../src/storage/state-database.js';

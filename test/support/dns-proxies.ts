@@ -1,4 +1,4 @@
-/** HAProxy, nginx and Caddy, set up as docs/dns.md says, with the ports of a test. Each ends with the test. */
+/** HAProxy, nginx and Caddy, set up as docs/guides/dns.md says, with the ports of a test. Each ends with the test. */
 import { spawn, spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

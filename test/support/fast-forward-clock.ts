@@ -1,6 +1,7 @@
 /** A clock for tests with a real member: it runs with the system clock and can skip ahead. */
-import { systemTime } from '../../src/time/system.js';
-import type { Cancel, Time } from '../../src/types/ports.js';
+
+import type { Cancel, Time } from '../../src/lib/environment.js';
+import { systemTime } from '../../src/lib/time/system-clock.js';
 
 /** Virtual time between two turns of the event loop: one session tick of the leader. */
 const STEP_MS = 100;

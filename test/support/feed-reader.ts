@@ -1,12 +1,12 @@
 /** Reads what a subscriber of the gRPC door is told, at the pace of a test. */
 
-import { RollFeed } from '../../src/api/roll-feed.js';
-import { InstanceBytes } from '../../src/doors/grpc/instance-bytes.js';
-import { RollBytes } from '../../src/doors/grpc/roll-bytes.js';
+import { RollFeed } from '../../src/api/subscription-buffer.js';
 import type { SubscribeResponse } from '../../src/gen/index.js';
+import type { InstanceFilter } from '../../src/model/instance.js';
+import { InstanceBytes } from '../../src/protocols/grpc/instance-bytes.js';
+import { RollBytes } from '../../src/protocols/grpc/subscribe-encoder.js';
 import { codec } from '../../src/rpc/definitions.js';
 import type { Delivery } from '../../src/server/service.js';
-import type { InstanceFilter } from '../../src/types/instance.js';
 
 export class FeedReader {
   readonly feed: RollFeed<Buffer>;

@@ -1,10 +1,11 @@
 /** Instances for tests, and the nodes that hold them: complete but for what a test cares about. */
+
+import { wholeSpec } from '../../src/catalog/spec.js';
 import { encodeInstance, instanceAt, instancePath } from '../../src/codec/instance.js';
-import { wholeSpec } from '../../src/roll/spec.js';
+import { asRevision } from '../../src/model/ids.js';
+import type { Instance, InstanceSpec } from '../../src/model/instance.js';
+import type { NodeStat, TreeNode } from '../../src/model/node.js';
 import { statFrom } from '../../src/rpc/convert.js';
-import { asRevision } from '../../src/types/ids.js';
-import type { Instance, InstanceSpec } from '../../src/types/instance.js';
-import type { NodeStat, TreeNode } from '../../src/types/node.js';
 
 const PLACE = { service: 'web', id: 'blue', address: '127.0.0.1', port: 41873 };
 

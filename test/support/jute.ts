@@ -2,14 +2,15 @@
  * ZooKeeper's wire as its clients speak it, written apart from the door: requests into bytes, and replies into
  * fields by the record that each operation is answered with.
  */
+
+import type { AclEntry } from '../../src/model/node.js';
 import type {
   Asked,
   AskedAclEntry,
   ConnectRequest,
   CreateRequest,
   ZooKeeperRequest,
-} from '../../src/doors/zookeeper/jute/messages.js';
-import type { AclEntry } from '../../src/types/node.js';
+} from '../../src/protocols/zookeeper/jute/messages.js';
 
 export function int(value: number): Buffer {
   const bytes = Buffer.alloc(4);

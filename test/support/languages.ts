@@ -1,5 +1,5 @@
 /**
- * The programs of docs/without-sdk.md, generated, built and run as a reader would, in the languages that
+ * The programs of docs/guides/without-sdk.md, generated, built and run as a reader would, in the languages that
  * this machine has.
  */
 import { type ChildProcess, type SpawnSyncOptions, spawn, spawnSync } from 'node:child_process';

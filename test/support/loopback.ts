@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { DOORS } from '../../src/doors/list.js';
+import { DOORS } from '../../src/protocols/definitions.js';
 
 /** What keeps this machine from it; undefined: nothing. */
 export const loopbackMissing = (): string | undefined =>

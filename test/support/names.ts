@@ -1,5 +1,5 @@
 /** Lists of names as plain texts, and the other way round. */
-import type { NameList } from '../../src/types/node.js';
+import type { NameList } from '../../src/model/node.js';
 
 export function textsOf({ parts }: NameList): string[] {
   return parts.flatMap((part) => Array.from({ length: part.size }, (_, i) => part.at(i)));

@@ -1,6 +1,7 @@
 /** The link between members by hand: says to a member's peer port what no member would, and tells how it ends. */
 import { connect, type Socket } from 'node:net';
 import { encodeHello, PEER_PROTOCOL_VERSION } from '../../src/codec/peer.js';
+import type { PeerHello, PeerMessage } from '../../src/model/peer-messages.js';
 import {
   decodeEnd,
   type EndWord,
@@ -10,7 +11,6 @@ import {
   PREFACE,
 } from '../../src/transport/link/frame.js';
 import { encodePayloads } from '../../src/transport/transport.js';
-import type { PeerHello, PeerMessage } from '../../src/types/peer.js';
 
 /** What it says when the connection goes without a word. */
 export const WORDLESS: EndWord = { reason: '', isRefused: false };

@@ -13,8 +13,8 @@ import {
   type Session,
   type Tree,
 } from '../../src/client/index.js';
-import { ANY_VERSION, type Create, type TreeOperation } from '../../src/types/command.js';
-import type { NodeKind } from '../../src/types/node.js';
+import { ANY_VERSION, type Create, type TreeOperation } from '../../src/model/command.js';
+import type { NodeKind } from '../../src/model/node.js';
 import type { Seen } from '../sim/checkers/history.js';
 import type { ClientRecorder, Recorder } from '../sim/checkers/recorder.js';
 import type { Rig } from './rig.js';

@@ -10,7 +10,6 @@ import {
   type WatchEvent,
   type WatchOptions,
 } from '../../src/client/index.js';
-import type { Query } from '../../src/server/query.js';
 import type {
   Create,
   Delete,
@@ -18,13 +17,14 @@ import type {
   SetData,
   Transact,
   TreeOperation,
-} from '../../src/types/command.js';
-import { ANY_VERSION } from '../../src/types/command.js';
-import type { ErrorCode, RefusalCode } from '../../src/types/errors.js';
-import type { EventBatch, TreeEvent } from '../../src/types/event.js';
-import { asRevision } from '../../src/types/ids.js';
-import type { TreeNode } from '../../src/types/node.js';
-import type { Outcome, Transacted } from '../../src/types/outcome.js';
+} from '../../src/model/command.js';
+import { ANY_VERSION } from '../../src/model/command.js';
+import type { ErrorCode, RefusalCode } from '../../src/model/errors.js';
+import type { EventBatch, TreeEvent } from '../../src/model/event.js';
+import { asRevision } from '../../src/model/ids.js';
+import type { TreeNode } from '../../src/model/node.js';
+import type { Outcome, Transacted } from '../../src/model/outcome.js';
+import type { Query } from '../../src/server/query.js';
 import type { Asked, Seen } from '../sim/checkers/history.js';
 import type { ClientRecorder } from '../sim/checkers/recorder.js';
 

@@ -4,7 +4,7 @@
  * that was overtaken between two looks is left out, and is worth less than the later one.
  */
 import type { Client, Session } from '../../src/client/index.js';
-import { SESSION_TIMEOUT_MS_DEFAULT } from '../../src/types/limits.js';
+import { SESSION_TIMEOUT_MS_DEFAULT } from '../../src/model/limits.js';
 import type { ClientRecorder, SessionRecorder } from '../sim/checkers/recorder.js';
 
 const LOOK_MS = 50;

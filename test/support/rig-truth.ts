@@ -5,10 +5,10 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Client, WatchEvent } from '../../src/client/index.js';
-import type { EventBatch } from '../../src/types/event.js';
-import { NO_INDEX } from '../../src/types/ids.js';
-import type { TreeNode } from '../../src/types/node.js';
-import { comparePaths } from '../../src/types/path.js';
+import type { EventBatch } from '../../src/model/event.js';
+import { NO_INDEX } from '../../src/model/ids.js';
+import type { TreeNode } from '../../src/model/node.js';
+import { comparePaths } from '../../src/model/path.js';
 import type { Truth } from '../sim/checkers/history.js';
 import { until } from './drill.js';
 import { batchOf, readAll } from './rig-recorded.js';

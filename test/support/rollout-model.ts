@@ -2,11 +2,11 @@
  * A seeded model of whole rollouts with the default steps and limits. Each run draws a service: its
  * traffic, its identities, their distance, and its usual failures, 4xx and latency.
  */
-import { isOver, nextOf } from '../../src/roll/rollout.js';
-import { initialBaseline, totalsOf } from '../../src/roll/rollout-baseline.js';
-import { faredOf, type SplitReport } from '../../src/types/calls.js';
-import { CALL_REPORT_MS } from '../../src/types/limits.js';
-import type { Rollout } from '../../src/types/rollout.js';
+import { isOver, nextOf } from '../../src/catalog/rollout.js';
+import { initialBaseline, totalsOf } from '../../src/catalog/rollout-baseline.js';
+import { faredOf, type SplitReport } from '../../src/model/call-stats.js';
+import { CALL_REPORT_MS } from '../../src/model/limits.js';
+import type { Rollout } from '../../src/model/rollout.js';
 import { seeded } from '../unit/client/balancers/support.js';
 import { calls, EVERY_MS, START } from './rollouts.js';
 

@@ -1,9 +1,14 @@
 /** Builders for rollouts and for the reports that they are evaluated by. */
-import { initialBaseline } from '../../src/roll/rollout-baseline.js';
-import { DEFAULT_LIMITS } from '../../src/roll/rollout-verdict.js';
-import { CallTimes } from '../../src/types/call-times.js';
-import { type Fared, faredOf, type SideCalls, type SplitReport } from '../../src/types/calls.js';
-import type { Baseline, Rollout } from '../../src/types/rollout.js';
+import { initialBaseline } from '../../src/catalog/rollout-baseline.js';
+import { DEFAULT_LIMITS } from '../../src/catalog/rollout-verdict.js';
+import { CallTimes } from '../../src/lib/latency-histogram.js';
+import {
+  type Fared,
+  faredOf,
+  type SideCalls,
+  type SplitReport,
+} from '../../src/model/call-stats.js';
+import type { Baseline, Rollout } from '../../src/model/rollout.js';
 
 export const EVERY_MS = 600_000;
 

@@ -1,7 +1,8 @@
 /** Service summaries for tests: complete except for what a test cares about. */
+
+import { evaluateHealth, type HealthInput } from '../../src/catalog/service-health.js';
 import type { ServiceSummary } from '../../src/client/index.js';
-import { evaluateHealth, type HealthInput } from '../../src/roll/service-health.js';
-import type { ServiceHealth } from '../../src/types/service-health.js';
+import type { ServiceHealth } from '../../src/model/service-health.js';
 
 const NONE = { up: 0, starting: 0, draining: 0, down: 0, suspect: 0, expected: 0, lost: 0 };
 

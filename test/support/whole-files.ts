@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { writeWhole } from '../../src/folders/write.js';
+import { writeWhole } from '../../src/lib/fs/atomic-write.js';
 import { temporaryDirectory } from './temporary-directory.js';
 
 export const MODE = 0o640;

@@ -1,6 +1,6 @@
 /**
  * `node test/tools/fault-table.mjs [-- ID ...]`: runs the tests of the fault table's rows, writes what came of them into
- * docs/faults.md, and prints it with the counts of rows green, later and open. Exit code 1 when a test of a
+ * docs/internals/faults.md, and prints it with the counts of rows green, later and open. Exit code 1 when a test of a
  * chosen row failed.
  */
 import '../../scripts/setup.mjs';

@@ -1,5 +1,5 @@
 /**
- * `node test/tools/guarantees.mjs`: runs every test that docs/guarantees.md names and prints its table, promise by
+ * `node test/tools/guarantees.mjs`: runs every test that docs/internals/guarantees.md names and prints its table, promise by
  * promise, with what came of them. Exit code 1 when a promise has no test or a test failed.
  */
 import '../../scripts/setup.mjs';

@@ -1,7 +1,7 @@
 /**
  * `node test/tools/zookeeper-diff.mjs`: plays drawn requests of several clients at a real ZooKeeper and at Rollcall and compares what they
  * hear. `--requests N` (100000), `--seed S` (drawn), `--zookeeper` compares ZooKeeper with itself, which proves the
- * comparison. Ends with 1 at the first difference that docs/zookeeper.md does not name, with a short way to it.
+ * comparison. Ends with 1 at the first difference that docs/compatibility/zookeeper.md does not name, with a short way to it.
  * ZooKeeper is the 3.9.6 of Maven Central; without Maven it is the one that is installed.
  */
 import '../../scripts/setup.mjs';

@@ -48,7 +48,7 @@ export const MEMBER = {
     }),
     graph({
       title: 'Requests that failed',
-      says: 'By the code of their error: docs/errors.md.',
+      says: 'By the code of their error: docs/reference/errors.md.',
       queries: [
         [`sum by (code) (${rate('rollcall_requests_total', ', code!="OK"')}) > 0`, '{{code}}'],
       ],

@@ -27,7 +27,7 @@ export const NIGHTLY = {
   panels: [
     table({
       title: 'Alarms now',
-      says: 'Each has a section in docs/runbook.md. pending: true, but not yet for long enough.',
+      says: 'Each has a section in docs/operations/runbook.md. pending: true, but not yet for long enough.',
       queries: [['ALERTS{alertname=~"Rollcall.*", severity!="watchdog"}', '']],
       hidesValue: true,
       width: 24,

@@ -1,7 +1,7 @@
 /** What is in a backup, and whether all of it is as it was written. */
-import { type Contents, surveyBackup } from '../../backup/read.js';
-import { isRollcallError } from '../../types/errors.js';
-import { count, describeAgo, describeSize } from '../../words/sizes.js';
+import { type Contents, surveyBackup } from '../../backup/backup-file.js';
+import { count, describeAgo, describeSize } from '../../format/units.js';
+import { isRollcallError } from '../../model/errors.js';
 import { Failure } from '../errors.js';
 import { printLine, printObject, printText, renderFields } from '../output.js';
 import { isDataFormat, type Output } from '../parse.js';

@@ -1,7 +1,7 @@
 /** Saves a backup to a file or to standard output, and says how far it is. */
 import { stat } from 'node:fs/promises';
 import { connectivityState, Metadata, type ServiceError } from '@grpc/grpc-js';
-import { STANDARD, toFile, writeBackup } from '../../backup/read.js';
+import { STANDARD, toFile, writeBackup } from '../../backup/backup-file.js';
 import { callFailure } from '../../client/core/grpc-channel.js';
 import { guarded } from '../../client/core/log.js';
 import { withOutcome } from '../../client/core/operation.js';
@@ -9,15 +9,15 @@ import { securityOf } from '../../client/core/security.js';
 import { ShownToken, showToken, tokenSource } from '../../client/core/token.js';
 import { findTls } from '../../client/find-endpoints.js';
 import { type BackupHead, decodeBackupHead } from '../../codec/checkpoint.js';
+import { describeSize } from '../../format/units.js';
+import { isRollcallError, RollcallError } from '../../model/errors.js';
+import { BACKUP_BLOCK_BYTES_MAX } from '../../model/limits.js';
+import { closeClient, openClient } from '../../rpc/dedicated-channel.js';
 import { services } from '../../rpc/definitions.js';
-import { closeClient, openClient } from '../../rpc/own-client.js';
-import { isRollcallError, RollcallError } from '../../types/errors.js';
-import { BACKUP_BLOCK_BYTES_MAX } from '../../types/limits.js';
-import { describeSize } from '../../words/sizes.js';
 import { EXIT, Exit, Failure, UsageError } from '../errors.js';
-import { nobodyAnswers } from '../near/unanswered.js';
+import { endingSignals, onSignals } from '../exec/signals.js';
+import { nobodyAnswers } from '../hints/connection-failure.js';
 import { note, printable, printLine, writeBytes } from '../output.js';
-import { endingSignals, onSignals } from '../wrapped/signals.js';
 
 const SHOWN_EVERY_MS = 200;
 /** What it leads to may be a file that others write to as well: it must not be replaced, and our own words must stay out. */

@@ -7,11 +7,11 @@ import { request as requestPlain } from 'node:http';
 import { request as requestTls } from 'node:https';
 import { connect } from 'node:net';
 import { credentials, type ServiceError, status } from '@grpc/grpc-js';
-import { healthService } from '../../rpc/loaded.js';
-import { closeClient, openClient } from '../../rpc/own-client.js';
-import { formatHostPort } from '../../types/address.js';
-import { limitIn } from '../../types/call-errors.js';
-import { CHECK_BODY_BYTES_MAX } from '../../types/client-limits.js';
+import { formatHostPort } from '../../lib/net/address.js';
+import { CHECK_BODY_BYTES_MAX } from '../../model/client-limits.js';
+import { limitIn } from '../../model/error-classification.js';
+import { closeClient, openClient } from '../../rpc/dedicated-channel.js';
+import { healthService } from '../../rpc/health-service.js';
 import type { CheckTarget } from '../parse.js';
 
 /** Why it is not well; undefined: it is. */

@@ -5,6 +5,8 @@ import type { AccessRuleView, Client, RuleChange } from '../../client/index.js';
 import { parseGrant } from '../../codec/grant.js';
 import { hasKeys } from '../../codec/issuer.js';
 import { parseToken } from '../../codec/token.js';
+import { describeTime } from '../../format/units.js';
+import { describeNear, nearNames } from '../../lib/did-you-mean.js';
 import {
   ACCESS_MODES,
   type AccessMode,
@@ -14,14 +16,13 @@ import {
   serviceRole,
   VERBS,
   type Verb,
-} from '../../types/access.js';
-import { isRollcallError } from '../../types/errors.js';
-import { JWKS_FETCH_MS_MAX } from '../../types/limits.js';
-import { describeNear, nearNames } from '../../types/near.js';
-import { describeTime } from '../../words/sizes.js';
+} from '../../model/access.js';
+import { isRollcallError } from '../../model/errors.js';
+import { JWKS_FETCH_MS_MAX } from '../../model/limits.js';
 import type { Command, Flags } from '../context.js';
 import { CAUSES, EXIT, Exit, Failure, UsageError, withRemedy } from '../errors.js';
-import { REASON } from '../operate.js';
+import { REASON } from '../instance-actions.js';
+import { isoTime } from '../json-output.js';
 import {
   type Column,
   note,
@@ -32,7 +33,6 @@ import {
   printText,
 } from '../output.js';
 import { isDataFormat, parseName, parseSpan } from '../parse.js';
-import { isoTime } from '../rows.js';
 import { readPayload } from '../values/payload.js';
 
 const WHO =

@@ -1,6 +1,6 @@
 /** `rollcall backup save|inspect|verify|restore`: the whole cluster in a file, and a cluster from that. */
 
-import { byline } from '../../client/admin/byline.js';
+import { byline } from '../../client/admin/actor.js';
 import { askedEndpoints, type Command, type Flags } from '../context.js';
 import type { RecoverFlags, RestoreFlags } from '../member/recover.js';
 

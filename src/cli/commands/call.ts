@@ -4,18 +4,18 @@ import { randomInt } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { ReadableStream } from 'node:stream/web';
+import { route } from '../../catalog/routing.js';
+import { splitOf } from '../../catalog/split.js';
 import type { Client, Discovery, Instance, RunContext } from '../../client/index.js';
-import { route } from '../../roll/routing.js';
-import { splitOf } from '../../roll/split.js';
-import { isRollcallError, RollcallError } from '../../types/errors.js';
-import { isHealthy } from '../../types/instance.js';
+import { isRollcallError, RollcallError } from '../../model/errors.js';
+import { isHealthy } from '../../model/instance.js';
 import type { Command } from '../context.js';
 import { fetchDirectly } from '../direct-fetch.js';
 import { describeCause, Failure, UsageError } from '../errors.js';
-import { hintService } from '../near/lookup.js';
+import { hintService } from '../hints/not-found.js';
+import { STALE } from '../instance-event-format.js';
 import { note, printLine } from '../output.js';
 import { parseHeader, parseName } from '../parse.js';
-import { STALE } from '../roll.js';
 
 const TIMEOUT_MS_DEFAULT = 10_000;
 

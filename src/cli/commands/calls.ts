@@ -1,4 +1,6 @@
 /** `rollcall calls [SERVICE]`: how calls go, as callers see it: of all services, or of the instances of one. */
+
+import { totalsOf } from '../../catalog/rollout-baseline.js';
 import type {
   CallFigures,
   Calls,
@@ -6,13 +8,12 @@ import type {
   ServiceCalls,
   SplitCalls,
 } from '../../client/index.js';
-import { totalsOf } from '../../roll/rollout-baseline.js';
-import { count, describeDuration } from '../../words/sizes.js';
+import { count, describeDuration } from '../../format/units.js';
+import { noteSilent } from '../cluster-status.js';
 import type { Command, Flags } from '../context.js';
-import { hintService } from '../near/lookup.js';
+import { hintService } from '../hints/not-found.js';
 import { type Column, note, paint, printRows } from '../output.js';
 import { isDataFormat, parseName } from '../parse.js';
-import { noteSilent } from '../picture.js';
 
 const SINCE_MS = 15 * 60_000;
 const MINUTE_MS = 60_000;

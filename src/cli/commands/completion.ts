@@ -5,13 +5,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Argument, type Option } from 'commander';
 import type { BalancerName, Client } from '../../client/index.js';
-import { COMPLETIONS_MAX } from '../../types/client-limits.js';
-import { childPath, parentPath, ROOT } from '../../types/path.js';
-import { describeSession, place } from '../../words/names.js';
+import { describeSession, place } from '../../format/names.js';
+import { COMPLETIONS_MAX } from '../../model/client-limits.js';
+import { childPath, parentPath, ROOT } from '../../model/path.js';
 import type { Command } from '../context.js';
 import { byPresentNames, optionsOf } from '../help-line.js';
+import { isoTime } from '../json-output.js';
 import { printable, printLine } from '../output.js';
-import { isoTime } from '../rows.js';
 import { describePayload } from '../values/payload.js';
 import { takeFirst } from '../walk.js';
 

@@ -4,14 +4,14 @@
  */
 
 import { InvalidArgumentError } from 'commander';
-import { byline } from '../../client/admin/byline.js';
+import { byline } from '../../client/admin/actor.js';
 import type { Client, OverrideView } from '../../client/index.js';
-import { describeNear, nearNames } from '../../types/near.js';
-import { nameProblem } from '../../types/path.js';
-import { count, describeUntil } from '../../words/sizes.js';
+import { count, describeUntil } from '../../format/units.js';
+import { describeNear, nearNames } from '../../lib/did-you-mean.js';
+import { nameProblem } from '../../model/path.js';
 import type { Command, Flags } from '../context.js';
 import { Failure, UsageError } from '../errors.js';
-import { missingService } from '../near/lookup.js';
+import { missingService } from '../hints/not-found.js';
 import {
   type Act,
   carryOut,
@@ -22,7 +22,7 @@ import {
   endOf,
   impactOf,
   isOnRoll,
-} from '../operate.js';
+} from '../instance-actions.js';
 import { printText } from '../output.js';
 import {
   describeInstanceName,

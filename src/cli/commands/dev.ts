@@ -3,10 +3,11 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { InvalidArgumentError, Option } from 'commander';
-import { GUEST_DOORS } from '../../doors/list.js';
-import { count } from '../../words/sizes.js';
+import { count } from '../../format/units.js';
+import { GUEST_DOORS } from '../../protocols/definitions.js';
 import type { Command } from '../context.js';
 import { UsageError } from '../errors.js';
+import { aborted } from '../exec/signals.js';
 import {
   type AskedGuests,
   BASE_PORT,
@@ -21,7 +22,6 @@ import {
 import { plainLogLine } from '../member/plain-log.js';
 import { note, printLine } from '../output.js';
 import { parseSpanOption } from '../parse.js';
-import { aborted } from '../wrapped/signals.js';
 
 const MEMBERS_MAX = 7;
 const BASE_PORT_MAX = 65_000;

@@ -6,9 +6,11 @@ import type {
   MemberSlowRequests,
   SlowRequest,
 } from '../../client/index.js';
-import { describeEvent, kindOf, type PastEvent, subjectOf } from '../../words/past.js';
-import { describeSize, describeTime } from '../../words/sizes.js';
+import { describeEvent, kindOf, type PastEvent, subjectOf } from '../../format/cluster-events.js';
+import { describeSize, describeTime } from '../../format/units.js';
+import { askEach, noteSilent, readPast } from '../cluster-status.js';
 import type { Command, Flags } from '../context.js';
+import { eventRow, isoTime, timedRow } from '../json-output.js';
 import {
   type Column,
   paintEvent,
@@ -18,8 +20,6 @@ import {
   printTable,
 } from '../output.js';
 import { isDataFormat, parseAtLeastOne, parseCount } from '../parse.js';
-import { askEach, noteSilent, readPast } from '../picture.js';
-import { eventRow, isoTime, timedRow } from '../rows.js';
 import { takeFirst } from '../walk.js';
 
 const SINCE_MS = 15 * 60_000;

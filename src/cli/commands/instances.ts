@@ -1,17 +1,17 @@
 /** `rollcall instances SERVICE`: who is here, in the order of joining. */
 
+import { route } from '../../catalog/routing.js';
+import { isOfNew, splitOf } from '../../catalog/split.js';
 import type { Client, Instance } from '../../client/index.js';
-import { route } from '../../roll/routing.js';
-import { isOfNew, splitOf } from '../../roll/split.js';
-import type { Split } from '../../types/split.js';
-import { place, shownState } from '../../words/names.js';
-import { count } from '../../words/sizes.js';
+import { place, shownState } from '../../format/names.js';
+import { count } from '../../format/units.js';
+import type { Split } from '../../model/split.js';
 import type { Command, Flags } from '../context.js';
-import { hintService } from '../near/lookup.js';
+import { hintService } from '../hints/not-found.js';
+import { describeTags } from '../instance-event-format.js';
+import { instanceRow } from '../json-output.js';
 import { type Column, type Listing, note, paintState, printable, printRows } from '../output.js';
 import { parseName } from '../parse.js';
-import { describeTags } from '../roll.js';
-import { instanceRow } from '../rows.js';
 import { nameOf, readSettings } from '../settings.js';
 
 const COLUMNS: readonly Column<Instance>[] = [

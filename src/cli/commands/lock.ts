@@ -6,20 +6,20 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Option } from 'commander';
 import type { CallOptions, Client, HeldLock, Permit } from '../../client/index.js';
-import { systemTime } from '../../time/system.js';
-import { within } from '../../time/waiting.js';
-import { ANYBODY } from '../../types/access.js';
-import { isRollcallError } from '../../types/errors.js';
-import { childPath, isWithin, ROOT } from '../../types/path.js';
-import { describeDuration } from '../../words/sizes.js';
+import { describeDuration } from '../../format/units.js';
+import { systemTime } from '../../lib/time/system-clock.js';
+import { within } from '../../lib/time/timeout.js';
+import { ANYBODY } from '../../model/access.js';
+import { isRollcallError } from '../../model/errors.js';
+import { childPath, isWithin, ROOT } from '../../model/path.js';
+import { missingQuorum } from '../cluster-status.js';
 import { askedEndpoints, type Command, diagnose, withClient } from '../context.js';
 import { CAUSES, describeFailure, EXIT, Exit } from '../errors.js';
-import { WrongAddress } from '../near/unanswered.js';
+import { type ProgramEnd, runProgram } from '../exec/run.js';
+import { endingSignals, leaveInitToShell, onSignals } from '../exec/signals.js';
+import { WrongAddress } from '../hints/connection-failure.js';
 import { note, printable } from '../output.js';
 import { parseAtLeastOne, parseCount, parseName, parsePath, parseSpanOption } from '../parse.js';
-import { missingQuorum } from '../picture.js';
-import { type ProgramEnd, runProgram } from '../wrapped/run.js';
-import { endingSignals, leaveInitToShell, onSignals } from '../wrapped/signals.js';
 
 /** A cluster that does not answer must not keep us: the lock goes with its session. */
 const RELEASE_MS_MAX = 2_000;

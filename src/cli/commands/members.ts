@@ -1,16 +1,21 @@
 /** `rollcall members` and `upgrade`: the processes of the cluster, how far each is behind, and who they are to be. */
 
-import { type ErrorCode, isRollcallError } from '../../types/errors.js';
-import type { MemberAction } from '../../types/membership.js';
-import { behindOf, describeBehind, describeRole, type MemberView } from '../../words/standing.js';
+import {
+  behindOf,
+  describeBehind,
+  describeRole,
+  type MemberView,
+} from '../../format/member-health.js';
+import { type ErrorCode, isRollcallError } from '../../model/errors.js';
+import type { MemberAction } from '../../model/membership.js';
+import { readPicture } from '../cluster-status.js';
 import type { Command, Flags } from '../context.js';
 import { EXIT, Exit } from '../errors.js';
-import { REASON } from '../operate.js';
+import { REASON } from '../instance-actions.js';
+import { memberRow, pick } from '../json-output.js';
 import { type Column, paintRole, printRows, printText } from '../output.js';
 import { parseCount } from '../parse.js';
-import { readPicture } from '../picture.js';
-import { memberRow, pick } from '../rows.js';
-import { FROM_HERE } from '../top/columns.js';
+import { FROM_HERE } from '../status/columns.js';
 
 const columnsOf = (all: readonly MemberView[]): readonly Column<MemberView>[] => [
   { title: 'NAME', value: ({ member }) => member.name },

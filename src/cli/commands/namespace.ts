@@ -1,11 +1,11 @@
 /** `rollcall namespace`: the parts of a cluster that know nothing of each other. */
 
 import type { NamespaceView } from '../../client/index.js';
-import { isRollcallError } from '../../types/errors.js';
-import { describeSize } from '../../words/sizes.js';
+import { describeSize } from '../../format/units.js';
+import { isRollcallError } from '../../model/errors.js';
 import type { Command, Flags } from '../context.js';
 import { CAUSES, Failure, withRemedy } from '../errors.js';
-import { REASON } from '../operate.js';
+import { REASON } from '../instance-actions.js';
 import { type Column, printRows, printText } from '../output.js';
 import { nodesOf } from './tree/quota.js';
 

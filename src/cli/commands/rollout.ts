@@ -1,19 +1,20 @@
 /** `rollcall rollout start web version=8`: a new version gets its users step by step, and none when it fails more often than the old one. */
 import { InvalidArgumentError, Option } from 'commander';
+import { describeStep, isOver, stepStatus } from '../../catalog/rollout.js';
+import { DEFAULT_LIMITS, type Verdict } from '../../catalog/rollout-verdict.js';
+import { stageOf } from '../../catalog/split.js';
 import type { Client } from '../../client/index.js';
 import { fieldProblem, OFF, SHARE, SPLIT } from '../../codec/balancing-fields.js';
-import { describeStep, isOver, stepStatus } from '../../roll/rollout.js';
-import { DEFAULT_LIMITS, type Verdict } from '../../roll/rollout-verdict.js';
-import { stageOf } from '../../roll/split.js';
-import { systemTime } from '../../time/system.js';
-import { HOOK_MS_DEFAULT } from '../../types/client-limits.js';
-import { isRollcallError } from '../../types/errors.js';
-import type { Rollout } from '../../types/rollout.js';
-import { describeRollout } from '../../words/expected.js';
-import { describeDuration, describeTime } from '../../words/sizes.js';
+import { describeRollout } from '../../format/expected-instances.js';
+import { describeDuration, describeTime } from '../../format/units.js';
+import { systemTime } from '../../lib/time/system-clock.js';
+import { HOOK_MS_DEFAULT } from '../../model/client-limits.js';
+import { isRollcallError } from '../../model/errors.js';
+import type { Rollout } from '../../model/rollout.js';
 import type { Command, Flags } from '../context.js';
 import { Failure } from '../errors.js';
-import { REASON } from '../operate.js';
+import { leaveInitToShell, untilSignal } from '../exec/signals.js';
+import { REASON } from '../instance-actions.js';
 import { note, printLine, printObject, printText } from '../output.js';
 import { isDataFormat, parseDurationOption, parseName } from '../parse.js';
 import {
@@ -25,10 +26,9 @@ import {
   newInstances,
   rolloutLock,
   to,
-} from '../rollout/act.js';
+} from '../rollout/apply-step.js';
 import { checkVerifyFlag, type Verify, verifyWith } from '../rollout/verify.js';
 import { requireSettings } from '../settings.js';
-import { leaveInitToShell, untilSignal } from '../wrapped/signals.js';
 import { noteDeniedReports } from './calls.js';
 import { deniedIdentity, holderOf, lockFailure } from './lock.js';
 import { parseVersion } from './split.js';

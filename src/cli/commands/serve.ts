@@ -1,6 +1,6 @@
 /** `rollcall serve`: one member of a cluster in this process. The member's code is loaded only here. */
 import { Option } from 'commander';
-import { DOORS } from '../../doors/list.js';
+import { DOORS } from '../../protocols/definitions.js';
 import type { Command } from '../context.js';
 import type { ServeFlags } from '../member/config/sources.js';
 import type { Output } from '../parse.js';

@@ -1,6 +1,7 @@
 /** `rollcall services`: every service, and how its instances are; what one says to its callers, and who these are. */
 
 import { InvalidArgumentError } from 'commander';
+import { rolloutOf } from '../../catalog/rollout.js';
 import type * as api from '../../client/index.js';
 import {
   EXPECTED,
@@ -8,23 +9,25 @@ import {
   SUSPECT_TIMEOUT,
   suspectTimeoutOf,
 } from '../../codec/balancing-fields.js';
-import { rolloutOf } from '../../roll/rollout.js';
-import { INSTANCE_STATES } from '../../types/instance.js';
-import { SUSPECT_TIMEOUT_MS_DEFAULT, SUSPECT_TIMEOUT_MS_MAX } from '../../types/limits.js';
-import { DEFAULT_NAMESPACE } from '../../types/namespace.js';
-import { describeRollout, describeStates, describeUp } from '../../words/expected.js';
-import { shownState } from '../../words/names.js';
-import { describeHealth } from '../../words/service-health.js';
+import { describeRollout, describeStates, describeUp } from '../../format/expected-instances.js';
+import { shownState } from '../../format/names.js';
+import { describeHealth } from '../../format/service-health.js';
 import {
   count,
   describeAge,
   describeAgo,
   describeDuration,
   describeUntil,
-} from '../../words/sizes.js';
+} from '../../format/units.js';
+import { INSTANCE_STATES } from '../../model/instance.js';
+import { SUSPECT_TIMEOUT_MS_DEFAULT, SUSPECT_TIMEOUT_MS_MAX } from '../../model/limits.js';
+import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
+import { askEach, countUp, noteSilent } from '../cluster-status.js';
 import type { Command, Flags } from '../context.js';
 import { UsageError } from '../errors.js';
-import { hintService, noSuchService } from '../near/lookup.js';
+import { hintService, noSuchService } from '../hints/not-found.js';
+import { describeTags } from '../instance-event-format.js';
+import { overrideRow, pick, summaryRow, timedRow } from '../json-output.js';
 import {
   type Column,
   note,
@@ -47,9 +50,6 @@ import {
   parseName,
   parsePolicy,
 } from '../parse.js';
-import { askEach, countUp, noteSilent } from '../picture.js';
-import { describeTags } from '../roll.js';
-import { overrideRow, pick, summaryRow, timedRow } from '../rows.js';
 import { changeSettings, type Settings } from '../settings.js';
 
 function columns(now: number): readonly Column<api.ServiceSummary>[] {

@@ -2,13 +2,14 @@
 
 import type { Client, SessionDetails, SessionSummary } from '../../client/index.js';
 import { servicePath } from '../../codec/instance.js';
-import { isRollcallError } from '../../types/errors.js';
-import { describeSession } from '../../words/names.js';
-import { count, describeAge, describeAgo, describeDuration } from '../../words/sizes.js';
+import { describeSession } from '../../format/names.js';
+import { count, describeAge, describeAgo, describeDuration } from '../../format/units.js';
+import { isRollcallError } from '../../model/errors.js';
 import type { Command, Flags } from '../context.js';
 import { Failure } from '../errors.js';
-import { hintService } from '../near/lookup.js';
-import { checkReason, describeImpact, impactOf, instancesAmong } from '../operate.js';
+import { hintService } from '../hints/not-found.js';
+import { checkReason, describeImpact, impactOf, instancesAmong } from '../instance-actions.js';
+import { sessionRow } from '../json-output.js';
 import {
   type Column,
   paint,
@@ -20,7 +21,6 @@ import {
   printText,
 } from '../output.js';
 import { isDataFormat, parseName, parseSessionId } from '../parse.js';
-import { sessionRow } from '../rows.js';
 import { nodesBelow } from '../walk.js';
 
 type SessionsOptions = Flags & {

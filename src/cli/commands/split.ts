@@ -1,16 +1,16 @@
 /** `rollcall split SERVICE version=8 --weight 5`: two versions side by side, and how many of the users have the new one. */
 
 import { InvalidArgumentError } from 'commander';
+import { route } from '../../catalog/routing.js';
+import { isOfNew, type Side, sideOf, splitOf } from '../../catalog/split.js';
 import type { Client, Instance } from '../../client/index.js';
 import { fieldProblem, SHARE, SPLIT } from '../../codec/balancing-fields.js';
-import { route } from '../../roll/routing.js';
-import { isOfNew, type Side, sideOf, splitOf } from '../../roll/split.js';
-import { isHealthy } from '../../types/instance.js';
-import type { Split } from '../../types/split.js';
-import { count } from '../../words/sizes.js';
+import { count } from '../../format/units.js';
+import { isHealthy } from '../../model/instance.js';
+import type { Split } from '../../model/split.js';
 import type { Command, Flags } from '../context.js';
 import { Failure, UsageError } from '../errors.js';
-import { REASON } from '../operate.js';
+import { REASON } from '../instance-actions.js';
 import { note, printable, printObject, printText } from '../output.js';
 import { isDataFormat, parseName, parseTag } from '../parse.js';
 import {

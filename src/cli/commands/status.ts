@@ -3,8 +3,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Option } from 'commander';
 import type { Client, MemberStatusView, ServiceSummary } from '../../client/index.js';
-import { isRollcallError } from '../../types/errors.js';
-import { describeDuration } from '../../words/sizes.js';
 import {
   behindOf,
   certificateTrouble,
@@ -21,10 +19,14 @@ import {
   PROOF_REMEDY,
   troubleOf,
   whyNotNow,
-} from '../../words/standing.js';
-import { tokenWarning } from '../../words/tokens.js';
+} from '../../format/member-health.js';
+import { tokenWarning } from '../../format/tokens.js';
+import { describeDuration } from '../../format/units.js';
+import { isRollcallError } from '../../model/errors.js';
+import { readPicture, readUnhealthy } from '../cluster-status.js';
 import type { Command } from '../context.js';
 import { EXIT, Exit, Failure } from '../errors.js';
+import { memberRow, summaryRow } from '../json-output.js';
 import {
   note,
   paint,
@@ -35,10 +37,8 @@ import {
   printTable,
 } from '../output.js';
 import { isDataFormat, type Output, parseSpanOption } from '../parse.js';
-import { readPicture, readUnhealthy } from '../picture.js';
-import { memberRow, summaryRow } from '../rows.js';
-import { columnsOf, describeUnhealthy, FROM_HERE, USE_COLUMNS } from '../top/columns.js';
-import { watchStatus } from '../top/live.js';
+import { columnsOf, describeUnhealthy, FROM_HERE, USE_COLUMNS } from '../status/columns.js';
+import { watchStatus } from '../status/live.js';
 
 interface StatusFlags {
   readonly output: Output;

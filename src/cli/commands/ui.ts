@@ -13,12 +13,12 @@ import type { AddressInfo } from 'node:net';
 import type { SecureContext } from 'node:tls';
 import { findTls } from '../../client/find-endpoints.js';
 import type { Client } from '../../client/index.js';
-import { NODE_DATA_BYTES_MAX } from '../../types/limits.js';
-import { UI_RELAY_ENTRY, UI_RELAY_HEADER } from '../../types/ui-headers.js';
+import { NODE_DATA_BYTES_MAX } from '../../model/limits.js';
+import { UI_RELAY_ENTRY, UI_RELAY_HEADER } from '../../model/ui-headers.js';
 import type { Command } from '../context.js';
+import { aborted } from '../exec/signals.js';
 import { stopSignal } from '../local-cluster.js';
 import { note, printLine } from '../output.js';
-import { aborted } from '../wrapped/signals.js';
 
 export function addUi(program: Command): void {
   program

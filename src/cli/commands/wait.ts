@@ -2,13 +2,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Option } from 'commander';
 import type { Discovery, InstanceSet } from '../../client/index.js';
-import { RollcallError } from '../../types/errors.js';
-import { isHealthy } from '../../types/instance.js';
-import { shownState } from '../../words/names.js';
-import { describeDuration } from '../../words/sizes.js';
+import { shownState } from '../../format/names.js';
+import { describeDuration } from '../../format/units.js';
+import { RollcallError } from '../../model/errors.js';
+import { isHealthy } from '../../model/instance.js';
 import { type Command, withClient } from '../context.js';
 import { EXIT, Exit, UsageError } from '../errors.js';
-import { missingService } from '../near/lookup.js';
+import { missingService } from '../hints/not-found.js';
 import { note } from '../output.js';
 import { parseAtLeastOne, parseName } from '../parse.js';
 

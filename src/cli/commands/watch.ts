@@ -2,9 +2,12 @@
 
 import { Option } from 'commander';
 import type { RollEvent } from '../../client/index.js';
-import { HOOK_MS_DEFAULT } from '../../types/client-limits.js';
+import { HOOK_MS_DEFAULT } from '../../model/client-limits.js';
 import { type Command, type Flags, withClient } from '../context.js';
 import { UsageError } from '../errors.js';
+import { leaveInitToShell, untilSignal } from '../exec/signals.js';
+import { RollDescriber } from '../instance-event-format.js';
+import { watchLine } from '../json-output.js';
 import { paintEvent, printEvent, printLine } from '../output.js';
 import {
   type DataFormat,
@@ -13,10 +16,7 @@ import {
   parseName,
   parseWebUrl,
 } from '../parse.js';
-import { RollDescriber } from '../roll.js';
-import { watchLine } from '../rows.js';
 import type { Hooks } from '../watch/hooks.js';
-import { leaveInitToShell, untilSignal } from '../wrapped/signals.js';
 
 const REASONS = `
 Reasons of a leave:

@@ -11,12 +11,10 @@ import type {
   RememberedSuspect,
 } from '../../client/index.js';
 import { decodeInstance, instancePath } from '../../codec/instance.js';
-import { placeProblem } from '../../codec/place.js';
-import { hostOf } from '../../types/address.js';
-import { DEPARTURES_PER_SERVICE_MAX } from '../../types/limits.js';
-import { describeSession, place, shownState } from '../../words/names.js';
-import { crowdsOf, describeCommon, describeSpan } from '../../words/past.js';
-import { adviseOn, describeReason, leftOnTokenExpiry } from '../../words/reasons.js';
+import { placeProblem } from '../../codec/instance-address.js';
+import { crowdsOf, describeCommon, describeSpan } from '../../format/cluster-events.js';
+import { describeSession, place, shownState } from '../../format/names.js';
+import { adviseOn, describeReason, leftOnTokenExpiry } from '../../format/reasons.js';
 import {
   count,
   describeAge,
@@ -24,10 +22,14 @@ import {
   describeDuration,
   describeTime,
   describeUntil,
-} from '../../words/sizes.js';
+} from '../../format/units.js';
+import { hostOf } from '../../lib/net/address.js';
+import { DEPARTURES_PER_SERVICE_MAX } from '../../model/limits.js';
+import { askEach } from '../cluster-status.js';
 import type { Command, Flags } from '../context.js';
 import { type Exit, Failure } from '../errors.js';
-import { noSuchInstance, noSuchService } from '../near/lookup.js';
+import { noSuchInstance, noSuchService } from '../hints/not-found.js';
+import { eventRow, instanceRow, isoTime, overrideRow, timedRow } from '../json-output.js';
 import { printList, printObject, printText } from '../output.js';
 import {
   describeInstanceName,
@@ -37,8 +39,6 @@ import {
   parseInstanceName,
   parseName,
 } from '../parse.js';
-import { askEach } from '../picture.js';
-import { eventRow, instanceRow, isoTime, overrideRow, timedRow } from '../rows.js';
 import { readSettings, type Served } from '../settings.js';
 import { describeSuspect } from '../suspects.js';
 import { takeFirst } from '../walk.js';

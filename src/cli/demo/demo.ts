@@ -13,12 +13,13 @@ import {
   type MemberSummary,
   type RollEvent,
 } from '../../client/index.js';
-import { systemTime } from '../../time/system.js';
-import { isHealthy } from '../../types/instance.js';
-import type { Rollout } from '../../types/rollout.js';
-import { describeRollout } from '../../words/expected.js';
-import { place } from '../../words/names.js';
+import { describeRollout } from '../../format/expected-instances.js';
+import { place } from '../../format/names.js';
+import { systemTime } from '../../lib/time/system-clock.js';
+import { isHealthy } from '../../model/instance.js';
+import type { Rollout } from '../../model/rollout.js';
 import { fetchDirectly } from '../direct-fetch.js';
+import { aborted } from '../exec/signals.js';
 import {
   dataNote,
   type LocalCluster,
@@ -31,9 +32,8 @@ import {
   withLocalCluster,
 } from '../local-cluster.js';
 import { plainLogLine } from '../member/plain-log.js';
-import { begin, conduct } from '../rollout/act.js';
+import { begin, conduct } from '../rollout/apply-step.js';
 import { changeSplit, readServed, shareOf } from '../settings.js';
-import { aborted } from '../wrapped/signals.js';
 import { createScreen, type MemberRow, readKeys, type Screen, type ServerRow } from './screen.js';
 import { clockMs, type Step } from './steps.js';
 

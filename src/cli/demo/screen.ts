@@ -2,7 +2,7 @@
  * What the demonstration shows: at a terminal a picture that is drawn again in place, elsewhere one
  * plain line per event. Turns state into lines; knows nothing of clusters or servers.
  */
-import type { InstanceState } from '../../types/instance.js';
+import type { InstanceState } from '../../model/instance.js';
 import { type Column, paint, paintRole, paintState, renderTable } from '../output.js';
 
 export interface MemberRow {

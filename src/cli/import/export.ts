@@ -1,10 +1,10 @@
 /** `rollcall tree export`: a subtree as lines, parents first, in pages. It is not one moment: a backup is. */
 import type { Client, TreeNode } from '../../client/index.js';
-import { isRollcallError } from '../../types/errors.js';
+import { isRollcallError } from '../../model/errors.js';
 import { EXIT, Exit } from '../errors.js';
-import { onPath } from '../near/lookup.js';
+import { onPath } from '../hints/not-found.js';
 import { note, writeBytes } from '../output.js';
-import { isMasked, lineOf, MASKED, type MovedNode, Tally } from './lines.js';
+import { isMasked, lineOf, MASKED, type MovedNode, Tally } from './ndjson.js';
 
 const FORBIDDEN = 'its access list lets only others read it';
 

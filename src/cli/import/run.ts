@@ -6,12 +6,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pass } from 'node:timers/promises';
 import type { AclResult, Client, Transaction } from '../../client/index.js';
-import { NO_AUTH, NO_NODE } from '../../doors/zookeeper/jute/codes.js';
-import { GET_ACL, GET_CHILDREN, GET_DATA, SYNC } from '../../doors/zookeeper/jute/opcodes.js';
-import type { JuteReader } from '../../doors/zookeeper/jute/reader.js';
-import { type ErrorCode, isRollcallError, type RollcallError } from '../../types/errors.js';
-import { type AclEntry, ADMIN, CREATE, type TreeNode, WRITE } from '../../types/node.js';
-import { childPath, isWithin, parentPath, ROOT } from '../../types/path.js';
+import { type ErrorCode, isRollcallError, type RollcallError } from '../../model/errors.js';
+import { type AclEntry, ADMIN, CREATE, type TreeNode, WRITE } from '../../model/node.js';
+import { childPath, isWithin, parentPath, ROOT } from '../../model/path.js';
+import { NO_AUTH, NO_NODE } from '../../protocols/zookeeper/jute/codes.js';
+import { GET_ACL, GET_CHILDREN, GET_DATA, SYNC } from '../../protocols/zookeeper/jute/opcodes.js';
+import type { JuteReader } from '../../protocols/zookeeper/jute/reader.js';
 import { EXIT, Exit, Failure, UsageError } from '../errors.js';
 import { note, printLine } from '../output.js';
 import {
@@ -28,9 +28,9 @@ import {
   readNodes,
   splitLines,
   Tally,
-} from './lines.js';
+} from './ndjson.js';
 import { Connection, Refusal } from './zookeeper/connection.js';
-import type { ZooKeeperPlace } from './zookeeper/place.js';
+import type { ZooKeeperPlace } from './zookeeper/url.js';
 
 export interface ImportFlags {
   readonly from?: ZooKeeperPlace;

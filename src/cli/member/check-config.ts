@@ -1,11 +1,11 @@
 /** `rollcall config check`: what `serve` would use and where each value comes from, or all that is wrong. */
-import { ignoredMembers, ownerProblem, readFolder } from '../../server/folder.js';
+import { ignoredMembers, ownerProblem, readFolder } from '../../server/data-dir.js';
 import { Failure } from '../errors.js';
 import { type Column, note, printList, printTable } from '../output.js';
 import { isDataFormat, type Output } from '../parse.js';
+import { checkTrust } from './config/peer-auth.js';
 import { type MemberOptions, reachProblem, SETTING_NAMES } from './config/settings.js';
 import { type ReadSettings, readSettings, type ServeFlags } from './config/sources.js';
-import { checkTrust } from './config/trust.js';
 import { dataDirProblem, startFailure } from './start-failure.js';
 
 interface SettingRow {

@@ -1,6 +1,6 @@
 /** The log of a member: to stderr, as JSON for machines, as plain lines for a person at a terminal. */
 import { pino } from 'pino';
-import { RecentLog } from '../../types/recent-log.js';
+import { RecentLog } from '../../model/log-buffer.js';
 import { escapeHidden } from '../output.js';
 import type { MemberOptions } from './config/settings.js';
 import { plainLogLine } from './plain-log.js';

@@ -1,11 +1,11 @@
 /**
- * How the process of a member is set up, for speed and for memory. Figures: docs/performance.md, "Where the
+ * How the process of a member is set up, for speed and for memory. Figures: docs/reference/performance.md, "Where the
  * memory goes".
  */
 import { writeFileSync } from 'node:fs';
 import { setFlagsFromString } from 'node:v8';
-import { systemLimit } from '../../server/machine/system-limit.js';
-import { DESCRIPTORS_RESERVED } from '../../types/limits.js';
+import { DESCRIPTORS_RESERVED } from '../../model/limits.js';
+import { systemLimit } from '../../server/diagnostics/system-limit.js';
 
 /** Read by Node and by glibc before any code of ours runs: whoever starts a member gives it these. */
 export const MEMBER_ENVIRONMENT = {

@@ -3,17 +3,21 @@
  * done here.
  */
 import { resolve } from 'node:path';
-import { STANDARD } from '../../backup/read.js';
-import { type Holding, type Recovery, recoverCluster } from '../../server/recover/recover.js';
-import { type Restored, restoreBackup } from '../../server/recover/restore.js';
-import { isRollcallError } from '../../types/errors.js';
-import { quorumSize } from '../../types/membership.js';
-import { describeTime } from '../../words/sizes.js';
+import { STANDARD } from '../../backup/backup-file.js';
+import { describeTime } from '../../format/units.js';
+import { isRollcallError } from '../../model/errors.js';
+import { quorumSize } from '../../model/membership.js';
+import {
+  type Holding,
+  type Recovery,
+  recoverCluster,
+} from '../../server/disaster-recovery/recover.js';
+import { type Restored, restoreBackup } from '../../server/disaster-recovery/restore.js';
 import { backupFailure } from '../backup/inspect.js';
 import { Failure, UsageError } from '../errors.js';
 import { type Column, printTable, printText } from '../output.js';
-import { memberNameProblem } from './config/founders.js';
-import { readTrust, type TrustFlags } from './config/trust.js';
+import { memberNameProblem } from './config/initial-members.js';
+import { readTrust, type TrustFlags } from './config/peer-auth.js';
 import { startFailure } from './start-failure.js';
 
 export interface RecoverFlags extends TrustFlags {

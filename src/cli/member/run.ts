@@ -4,15 +4,15 @@
  */
 import { Socket } from 'node:net';
 import { type BackupPlan, BackupSchedule } from '../../backup/schedule.js';
-import type { Door } from '../../doors/list.js';
+import { requests } from '../../lifecycle/signals.js';
+import type { Door } from '../../protocols/definitions.js';
 import { type MemberConfig, type RunningMember, startMember } from '../../server/main.js';
-import { requests } from '../../serving/signals.js';
 import { EXIT, Exit, UsageError } from '../errors.js';
+import { aborted, endingSignals, onSignals } from '../exec/signals.js';
 import { printFailure, printLine } from '../output.js';
-import { aborted, endingSignals, onSignals } from '../wrapped/signals.js';
+import { openTrust } from './config/peer-auth.js';
 import { type MemberOptions, reachProblem } from './config/settings.js';
 import { readSettings, type ServeFlags } from './config/sources.js';
-import { openTrust } from './config/trust.js';
 import { createLogger, type MemberLogger } from './logger.js';
 import {
   connectionsWithin,

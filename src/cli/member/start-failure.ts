@@ -6,8 +6,8 @@
 import { accessSync, constants, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { getSystemErrorMap } from 'node:util';
-import { makeDirectory, PRIVATE_FOLDER } from '../../folders/make.js';
-import { isRollcallError } from '../../types/errors.js';
+import { makeDirectory, PRIVATE_FOLDER } from '../../lib/fs/directories.js';
+import { isRollcallError } from '../../model/errors.js';
 import { causeOf, EXIT, Exit, Failure } from '../errors.js';
 import type { MemberOptions } from './config/settings.js';
 

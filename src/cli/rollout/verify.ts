@@ -2,12 +2,12 @@
  * Runs the `--verify` command of a rollout. The command comes only from this process's command
  * line. It is never written to the cluster, not even in the reason for a rollback.
  */
-import type { Verification } from '../../roll/rollout.js';
-import { stageOf } from '../../roll/split.js';
-import type { Instance } from '../../types/instance.js';
-import type { Rollout } from '../../types/rollout.js';
-import type { Split } from '../../types/split.js';
-import { describeDuration } from '../../words/sizes.js';
+import type { Verification } from '../../catalog/rollout.js';
+import { stageOf } from '../../catalog/split.js';
+import { describeDuration } from '../../format/units.js';
+import type { Instance } from '../../model/instance.js';
+import type { Rollout } from '../../model/rollout.js';
+import type { Split } from '../../model/split.js';
 import { EXIT, Failure } from '../errors.js';
 import { nameOf } from '../settings.js';
 

@@ -3,9 +3,9 @@
  * it is shown. What is no text is never passed off as text, and a terminal never gets control characters.
  */
 import { createReadStream } from 'node:fs';
-import { NODE_DATA_BYTES_MAX } from '../../types/limits.js';
-import type { TreeNode } from '../../types/node.js';
-import { describeSize } from '../../words/sizes.js';
+import { describeSize } from '../../format/units.js';
+import { NODE_DATA_BYTES_MAX } from '../../model/limits.js';
+import type { TreeNode } from '../../model/node.js';
 import { UsageError } from '../errors.js';
 import { printable } from '../output.js';
 

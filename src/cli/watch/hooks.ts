@@ -6,20 +6,20 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
+import { effectiveEndpoints } from '../../catalog/routing.js';
+import { RollList } from '../../catalog/service-view.js';
 import type { Client, Instance, RollEvent } from '../../client/index.js';
-import { effectiveEndpoints } from '../../roll/routing.js';
-import { RollList } from '../../roll/view.js';
-import { systemTime } from '../../time/system.js';
-import { within } from '../../time/waiting.js';
-import { HOOK_MS_DEFAULT, HOOK_VARIABLE_BYTES_MAX } from '../../types/client-limits.js';
-import { isRollcallError } from '../../types/errors.js';
-import type { Split } from '../../types/split.js';
-import { describeDuration } from '../../words/sizes.js';
+import { describeDuration } from '../../format/units.js';
+import { systemTime } from '../../lib/time/system-clock.js';
+import { within } from '../../lib/time/timeout.js';
+import { HOOK_MS_DEFAULT, HOOK_VARIABLE_BYTES_MAX } from '../../model/client-limits.js';
+import { isRollcallError } from '../../model/errors.js';
+import type { Split } from '../../model/split.js';
 import { EXIT } from '../errors.js';
+import { type GuardedCommand, startGuarded } from '../exec/run.js';
+import { aborted } from '../exec/signals.js';
+import { type InstanceRow, instanceRow } from '../json-output.js';
 import { note } from '../output.js';
-import { type InstanceRow, instanceRow } from '../rows.js';
-import { type GuardedCommand, startGuarded } from '../wrapped/run.js';
-import { aborted } from '../wrapped/signals.js';
 import { mergeByRevision, type SplitChange, splitChangesOf } from './splits.js';
 
 export interface Hooks {

@@ -1,10 +1,10 @@
 /** Follows the split of a service, which changes its endpoints without changing its instances. */
 import { isDeepStrictEqual } from 'node:util';
+import { settingsOf } from '../../catalog/service-view.js';
+import { splitOf } from '../../catalog/split.js';
 import type { Client } from '../../client/index.js';
 import { servicePath } from '../../codec/instance.js';
-import { splitOf } from '../../roll/split.js';
-import { settingsOf } from '../../roll/view.js';
-import type { Split } from '../../types/split.js';
+import type { Split } from '../../model/split.js';
 
 export interface SplitChange {
   readonly event: {

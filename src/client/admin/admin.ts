@@ -2,21 +2,21 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { tokenProblem, tokenText } from '../../codec/token.js';
 import type * as wire from '../../gen/index.js';
+import { type AccessMode, type RuleKind, serviceRole } from '../../model/access.js';
+import { RollcallError } from '../../model/errors.js';
+import type { RememberedSuspect } from '../../model/instance.js';
+import { asNamespace, boundNamespace } from '../../model/namespace.js';
+import { ROOT } from '../../model/path.js';
 import { instanceFrom, overrideFrom, splitReportFrom } from '../../rpc/convert.js';
 import { services } from '../../rpc/definitions.js';
-import type { Outgoing } from '../../rpc/shapes.js';
+import type { Outgoing } from '../../rpc/message-types.js';
 import { eventFrom } from '../../rpc/timeline.js';
-import { type AccessMode, type RuleKind, serviceRole } from '../../types/access.js';
-import { RollcallError } from '../../types/errors.js';
-import type { RememberedSuspect } from '../../types/instance.js';
-import { asNamespace, boundNamespace } from '../../types/namespace.js';
-import { ROOT } from '../../types/path.js';
-import { check, checkObject, checkOptions } from '../core/checks.js';
+import { reader } from '../core/observable.js';
 import { unless } from '../core/operation.js';
-import { reader } from '../core/states.js';
+import { check, checkObject, checkOptions } from '../core/validate.js';
 import { registerMessage } from '../discovery/catalog.js';
 import type * as api from '../types.js';
-import type { Questions } from './questions.js';
+import type { Questions } from './admin-rpc.js';
 
 /** Their parameters are those that the types of the SDK say. */
 type CallsOf<Names extends keyof api.Admin> = (questions: Questions) => Pick<api.Admin, Names>;

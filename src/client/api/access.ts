@@ -1,9 +1,9 @@
 /** Who may do what, as operators see and change it. Types only. */
 import type { AccessRule, ServiceLoss as Loss } from '../../gen/index.js';
-import type { AccessMode, RuleKind, Verb } from '../../types/access.js';
+import type { AccessMode, RuleKind, Verb } from '../../model/access.js';
 import type { By, CallOptions, RevisionNumber } from './tree.js';
 
-export type { AccessMode, RuleKind, Verb } from '../../types/access.js';
+export type { AccessMode, RuleKind, Verb } from '../../model/access.js';
 
 /** A rule of access. Fields that do not belong to its kind are empty. */
 export interface AccessRuleView extends Omit<AccessRule, 'hash' | 'formerEndsAt'> {

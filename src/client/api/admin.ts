@@ -1,9 +1,9 @@
 /** What operators ask and do: sessions, services, overrides, the record of what happened. Types only. */
 import type * as wire from '../../gen/index.js';
-import type { InstanceSpec, RememberedSuspect } from '../../types/instance.js';
-import type { MemberAction } from '../../types/membership.js';
-import type { Override } from '../../types/node.js';
-import type { AuditAction, DepartureReason, ValueAction } from '../../types/record.js';
+import type { AuditAction, DepartureReason, ValueAction } from '../../model/audit-records.js';
+import type { InstanceSpec, RememberedSuspect } from '../../model/instance.js';
+import type { MemberAction } from '../../model/membership.js';
+import type { Override } from '../../model/node.js';
 import type { AccessAdmin } from './access.js';
 import type { Diagnosis } from './diagnosis.js';
 import type { By, CallOptions, RevisionNumber, TreeDeleteResult } from './tree.js';

@@ -2,7 +2,7 @@
  * How a view of a service chooses, whom it leaves out, and what it says about that, as callers see it. Types only.
  * What code leaves open the service's settings say (`rollcall services set`), and what they leave open has a default.
  */
-import type { PolicyName } from '../../types/settings.js';
+import type { PolicyName } from '../../model/settings.js';
 
 /**
  * - `p2c`: of two drawn by weight, the one with fewer requests under way. Fits nearly everything.

@@ -1,5 +1,5 @@
 /** How calls to services went, by the word of all callers. Types only. */
-import type { SplitReport } from '../../types/calls.js';
+import type { SplitReport } from '../../model/call-stats.js';
 import type { CallOptions } from './tree.js';
 
 /** Of `calls`. */

@@ -2,9 +2,9 @@
 import type { MemberInfo, StatusResponse } from '../../gen/index.js';
 import type { Admin } from './admin.js';
 import type { Calls, CallsOptions } from './calls.js';
+import type * as roll from './catalog.js';
 import type { ClientDescription, ClientState, SessionState } from './describe.js';
 import type { Election, Lock, Semaphore, SemaphoreOptions } from './locks.js';
-import type * as roll from './roll.js';
 import type { By, CallOptions, DeleteResult, MemberCallOptions, Tree } from './tree.js';
 import type { Value, ValueOptions } from './value.js';
 
@@ -43,7 +43,7 @@ export interface ClientOptions {
   readonly insecure?: boolean | undefined;
   /**
    * Folder for the last known instances of each discovered service, so that this process can start while no member
-   * answers: `docs/static-stability.md`. Use one folder for each cluster. Default: none.
+   * answers: `docs/guides/static-stability.md`. Use one folder for each cluster. Default: none.
    */
   readonly savedRolls?: string | undefined;
   /** Told of trouble in the background. Default: none. */

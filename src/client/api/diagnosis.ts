@@ -1,12 +1,10 @@
 /** What each member says of the past and of itself. Types only. */
 import type * as wire from '../../gen/index.js';
-import type { Caller, CallerState } from '../../types/callers.js';
-import type { Examination } from '../../types/examination.js';
-import type { ClusterEvent } from '../../types/timeline.js';
+import type { ClusterEvent } from '../../model/cluster-events.js';
+import type { Examination } from '../../model/diagnostics.js';
+import type { Caller, CallerState } from '../../model/subscribers.js';
 import type { MemberCallOptions } from './tree.js';
 
-export type { Caller, CallerState } from '../../types/callers.js';
-export type { Examination, LargeNode, SlowRequest, Way } from '../../types/examination.js';
 export type {
   ClusterEvent,
   CrowdEvent,
@@ -15,7 +13,9 @@ export type {
   Movement,
   Share,
   Trait,
-} from '../../types/timeline.js';
+} from '../../model/cluster-events.js';
+export type { Examination, LargeNode, SlowRequest, Way } from '../../model/diagnostics.js';
+export type { Caller, CallerState } from '../../model/subscribers.js';
 
 /** Of requests that took long. */
 export interface SlowRequestsOptions extends MemberCallOptions {

@@ -1,5 +1,5 @@
 /** Locks and elections over ordered ephemeral nodes, and ids that are unique without asking anybody. Types only. */
-import type { RollcallError } from '../../types/errors.js';
+import type { RollcallError } from '../../model/errors.js';
 import type { Bytes, CallOptions } from './tree.js';
 
 /** How long to wait for a lock or an election. */

@@ -1,8 +1,9 @@
 /** Calls on nodes and watches over them: what the client and its sessions share. Types only. */
+
+import type { NodeChange } from '../../catalog/service-view.js';
 import type { ValueEnd as End, PastValue as Past } from '../../gen/index.js';
-import type { NodeChange } from '../../roll/view.js';
-import type { RollcallError } from '../../types/errors.js';
-import type { AclEntry, NodeKind, NodeStat, TreeNode } from '../../types/node.js';
+import type { RollcallError } from '../../model/errors.js';
+import type { AclEntry, NodeKind, NodeStat, TreeNode } from '../../model/node.js';
 
 /** Text is sent as UTF-8. */
 export type Bytes = Uint8Array | string;

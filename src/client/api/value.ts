@@ -1,5 +1,5 @@
 /** The value of one node, followed: configuration, a flag, a limit. Types only. */
-import type { RollcallError } from '../../types/errors.js';
+import type { RollcallError } from '../../model/errors.js';
 import type { DiscoveryState } from './describe.js';
 import type { CallOptions, RevisionNumber } from './tree.js';
 

@@ -4,8 +4,9 @@
  * health and panic are decided before: a policy sees no more than picks and their weights. Pure: randomness
  * and time are passed in.
  */
-import type { Instance } from '../../types/instance.js';
-import type { Random } from '../../types/ports.js';
+
+import type { Random } from '../../lib/environment.js';
+import type { Instance } from '../../model/instance.js';
 import type { Load } from './loads.js';
 
 /** What may be picked. `weight`: effective and finite, > 0 unless all are 0. */

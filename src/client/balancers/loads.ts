@@ -3,8 +3,8 @@
  * stand side by side in one table, so that a pick among twenty thousand reads no more of memory than it must. Pure.
  * Invariant: nobody counts on a row that is free.
  */
-import type { CallTimes } from '../../types/call-times.js';
-import type { Instance } from '../../types/instance.js';
+import type { CallTimes } from '../../lib/latency-histogram.js';
+import type { Instance } from '../../model/instance.js';
 
 const ROWS_FIRST = 16;
 

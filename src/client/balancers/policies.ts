@@ -1,7 +1,7 @@
 /** All policies by name. Total: a new name needs a policy. Pure. */
 import type { BalancerName } from '../api/balancing.js';
 import type { Policy, PolicyFactory, PolicyTerms } from './balancer.js';
-import { createRendezvous, createRingHash } from './keyed.js';
+import { createRendezvous, createRingHash } from './consistent-hash.js';
 import { createP2c, createP2cEwma } from './p2c.js';
 import { createRoundRobin, createWeightedRoundRobin } from './round-robin.js';
 import { Draws, exclusionIn } from './weights.js';

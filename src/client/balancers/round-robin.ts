@@ -1,5 +1,5 @@
 /** Each in turn: whatever its weight, or as often as that says. Pure. */
-import type { Random } from '../../types/ports.js';
+import type { Random } from '../../lib/environment.js';
 import type { Pick, Picker, PickRequest, Policy, PolicyTerms } from './balancer.js';
 import type { Load } from './loads.js';
 import {

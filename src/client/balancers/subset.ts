@@ -3,9 +3,9 @@
  * those in front: so callers differ, an instance that joins or leaves changes one place, and one that cannot serve
  * leaves its place to the next in order. Pure.
  */
-import { hash32 } from '../../types/hash.js';
-import { type Candidate, isWell } from './layers.js';
-import type { BalancingTerms } from './terms.js';
+import { hash32 } from '../../lib/murmur3.js';
+import { type Candidate, isWell } from './candidate-selection.js';
+import type { BalancingTerms } from './config.js';
 
 export type SubsetTerms = Pick<BalancingTerms, 'subset' | 'panicPercent' | 'zone' | 'failover'>;
 

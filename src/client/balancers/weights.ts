@@ -3,7 +3,7 @@
  * candidates, so a choice is one column and one comparison. Weights that are no shares (0, negative, NaN)
  * are never chosen, unless all are. Pure.
  */
-import type { Random } from '../../types/ports.js';
+import type { Random } from '../../lib/environment.js';
 import type { Pick, PickRequest } from './balancer.js';
 
 /** Fineness of a comparison within a column, and of a place in the sum of weights. */

@@ -3,9 +3,9 @@
  * never reconnects by itself to hide a failure: once it has failed it is dropped, and another is made.
  */
 import type { StreamRequest, StreamResponse } from '../../gen/index.js';
-import type { Method, Outgoing } from '../../rpc/shapes.js';
-import type { RollcallError } from '../../types/errors.js';
-import type { History } from '../../types/history.js';
+import type { History } from '../../model/cluster-epoch.js';
+import type { RollcallError } from '../../model/errors.js';
+import type { Method, Outgoing } from '../../rpc/message-types.js';
 
 export interface Channel {
   /** HOST:PORT. */

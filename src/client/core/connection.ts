@@ -6,14 +6,13 @@
  * where that revision says nothing.
  */
 import type * as wire from '../../gen/index.js';
+import { delayMs } from '../../lib/backoff.js';
+import type { Time } from '../../lib/environment.js';
+import { RollcallError } from '../../model/errors.js';
+import { REQUEST_TIMEOUT_MS_MAX } from '../../model/limits.js';
 import { errorFrom } from '../../rpc/failure.js';
-import type { Outgoing } from '../../rpc/shapes.js';
-import { delayMs } from '../../types/backoff.js';
-import { RollcallError } from '../../types/errors.js';
-import { REQUEST_TIMEOUT_MS_MAX } from '../../types/limits.js';
-import type { Time } from '../../types/ports.js';
+import type { Outgoing } from '../../rpc/message-types.js';
 import type { CallOptions, ClientLogger } from '../types.js';
-import { isSignal, timeoutProblem } from './checks.js';
 import {
   aborted,
   breaking,
@@ -36,8 +35,9 @@ import {
 import { Outbox } from './outbox.js';
 import type { Entropy } from './random.js';
 import { logSession, SessionKeeper, type SessionPlan } from './session.js';
-import { SILENCE_CHECK_MS, StreamLink, type StreamTerms } from './stream-link.js';
+import { SILENCE_CHECK_MS, StreamLink, type StreamTerms } from './session-stream.js';
 import { Alarm, atTurnEnd, keepsAlive, REQUEST_BACKOFF } from './time.js';
+import { isSignal, timeoutProblem } from './validate.js';
 import { WatchSet } from './watch-set.js';
 
 export interface ConnectionOptions extends StreamTerms {

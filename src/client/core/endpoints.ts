@@ -3,10 +3,10 @@
  * whoever failed longest ago, random among equals, and never says "none" while it knows one: when all
  * rest after a failure, it says how long.
  */
-import { type Backoff, delayMs } from '../../types/backoff.js';
-import { type History, isSameHistory } from '../../types/history.js';
-import { SESSION_TIMEOUT_MS_MAX } from '../../types/limits.js';
-import type { Random } from '../../types/ports.js';
+import { type Backoff, delayMs } from '../../lib/backoff.js';
+import type { Random } from '../../lib/environment.js';
+import { type History, isSameHistory } from '../../model/cluster-epoch.js';
+import { SESSION_TIMEOUT_MS_MAX } from '../../model/limits.js';
 import { RECONNECT_BACKOFF } from './time.js';
 
 /** Whoever belongs to another cluster is looked at again this often. */

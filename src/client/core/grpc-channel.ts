@@ -13,15 +13,15 @@ import {
   status as statusCode,
 } from '@grpc/grpc-js';
 import type * as wire from '../../gen/index.js';
+import { hostOf } from '../../lib/net/address.js';
+import { ownTimers } from '../../lib/time/system-clock.js';
+import { type History, parseHistory } from '../../model/cluster-epoch.js';
+import { isRollcallError, RollcallError } from '../../model/errors.js';
+import { closeClient, openClient } from '../../rpc/dedicated-channel.js';
 import { codec, ERROR_TRAILER, HISTORY_HEADER, services } from '../../rpc/definitions.js';
 import { errorFrom } from '../../rpc/failure.js';
-import { closeClient, openClient } from '../../rpc/own-client.js';
-import type { Method, Outgoing } from '../../rpc/shapes.js';
-import { ownTimers } from '../../time/system.js';
-import { memberProblem, memberReason } from '../../trust/problems.js';
-import { hostOf } from '../../types/address.js';
-import { isRollcallError, RollcallError } from '../../types/errors.js';
-import { type History, parseHistory } from '../../types/history.js';
+import type { Method, Outgoing } from '../../rpc/message-types.js';
+import { memberProblem, memberReason } from '../../security/tls/error-messages.js';
 import type {
   AskTerms,
   Channel,

@@ -1,5 +1,5 @@
 /** Where trouble in the background is told, if anybody wants to know: what a logger throws hurts nobody. */
-import { isRollcallError, type RollcallError } from '../../types/errors.js';
+import { isRollcallError, type RollcallError } from '../../model/errors.js';
 import type { ClientLogger } from '../types.js';
 import { kept } from './context.js';
 

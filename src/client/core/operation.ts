@@ -5,22 +5,22 @@
  */
 import type { OperationResponse, StreamOperation } from '../../gen/index.js';
 import * as wire from '../../gen/index.js';
-import { eventsFrom, nodeFrom } from '../../rpc/convert.js';
-import { codec } from '../../rpc/definitions.js';
-import { plainText } from '../../rpc/failure.js';
-import type { Outgoing } from '../../rpc/shapes.js';
 import {
   type ErrorCode,
   type FailureOutcome,
   isRetryable,
   isRollcallError,
   RollcallError,
-} from '../../types/errors.js';
-import { REQUEST_BYTES_MAX } from '../../types/limits.js';
-import { NULL_DATA, type TreeNode } from '../../types/node.js';
-import { isWithin, ROOT } from '../../types/path.js';
+} from '../../model/errors.js';
+import { REQUEST_BYTES_MAX } from '../../model/limits.js';
+import { NULL_DATA, type TreeNode } from '../../model/node.js';
+import { isWithin, ROOT } from '../../model/path.js';
+import { eventsFrom, nodeFrom } from '../../rpc/convert.js';
+import { codec } from '../../rpc/definitions.js';
+import { plainText } from '../../rpc/failure.js';
+import type { Outgoing } from '../../rpc/message-types.js';
 import type * as api from '../types.js';
-import { check, checkRequest } from './checks.js';
+import { check, checkRequest } from './validate.js';
 
 export type OperationBody = Outgoing<
   Omit<StreamOperation, 'id' | 'seq' | 'timeoutMs' | 'operation'>

@@ -5,10 +5,10 @@
  * behind until it is known what became of it. Invariant: head ≤ cursor; everything before head is done.
  */
 import type * as wire from '../../gen/index.js';
+import { type FailureOutcome, RollcallError } from '../../model/errors.js';
+import { REQUEST_TIMEOUT_MS_MAX, SESSION_WINDOW_SEQS_MAX } from '../../model/limits.js';
 import { plainText } from '../../rpc/failure.js';
-import { type FailureOutcome, RollcallError } from '../../types/errors.js';
-import { REQUEST_TIMEOUT_MS_MAX, SESSION_WINDOW_SEQS_MAX } from '../../types/limits.js';
-import { onAbort } from './limit.js';
+import { onAbort } from './deadline.js';
 import {
   aborted,
   type DueList,

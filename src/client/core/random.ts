@@ -3,7 +3,7 @@
  * nobody else may choose it cannot be guessed.
  */
 import { randomBytes } from 'node:crypto';
-import type { Random } from '../../types/ports.js';
+import type { Random } from '../../lib/environment.js';
 
 /** So many bytes that nobody guesses. */
 export type Entropy = (count: number) => Buffer;

@@ -1,7 +1,7 @@
 /** What TLS needs to know of a client: whom it trusts, and its own certificate. Free of gRPC, whose loading takes longer than help. */
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
-import { certificatesIn, pairIn } from '../../trust/credentials.js';
+import { certificatesIn, pairIn } from '../../security/tls/credentials.js';
 import type { ClientLogger, TlsOptions } from '../types.js';
 
 /** Of what is there now. Throws on files, keys and certificates that are none. */

@@ -2,7 +2,7 @@
 import { isIP } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
 import { ChannelCredentials, type ChannelOptions } from '@grpc/grpc-js';
-import { hostOf } from '../../types/address.js';
+import { hostOf } from '../../lib/net/address.js';
 import type { ClientLogger, TlsOptions } from '../types.js';
 import { renewedContext } from './secure-context.js';
 

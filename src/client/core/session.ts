@@ -1,11 +1,11 @@
 /** The session of one connection, and what its client may believe of it. */
 import type { OpenSessionResponse } from '../../gen/index.js';
-import { UNHEARD_SESSIONS_MAX } from '../../types/client-limits.js';
-import { CLOCK_RATE_ERROR } from '../../types/limits.js';
+import { UNHEARD_SESSIONS_MAX } from '../../model/client-limits.js';
+import { CLOCK_RATE_ERROR } from '../../model/limits.js';
 import type { ClientLogger, SessionDescription, SessionState } from '../types.js';
+import { StateCell } from './observable.js';
 import type { OperationBody, OperationPlan } from './operation.js';
 import type { Entropy } from './random.js';
-import { StateCell } from './states.js';
 
 export interface SessionTerms {
   readonly timeoutMs: number;

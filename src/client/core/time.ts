@@ -1,7 +1,8 @@
 /** One wake-up per owner, one run per turn, and the process awake for as long as something is under way. */
-import { ownTimers, TIMER_MS_MAX } from '../../time/system.js';
-import type { Backoff } from '../../types/backoff.js';
-import type { Cancel, Time } from '../../types/ports.js';
+
+import type { Backoff } from '../../lib/backoff.js';
+import type { Cancel, Time } from '../../lib/environment.js';
+import { ownTimers, TIMER_MS_MAX } from '../../lib/time/system-clock.js';
 import { outside } from './context.js';
 
 /** An alarm that is so late was held up by this process, which stood still. */

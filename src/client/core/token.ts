@@ -5,11 +5,11 @@
 import { readFileSync, statSync } from 'node:fs';
 import type { Metadata } from '@grpc/grpc-js';
 import { parseToken, tokenProblem } from '../../codec/token.js';
+import { hostOf, isLoopback } from '../../lib/net/address.js';
+import { Secret } from '../../lib/secret.js';
+import { RollcallError } from '../../model/errors.js';
+import { boundNamespace } from '../../model/namespace.js';
 import { NAMESPACE_HEADER } from '../../rpc/definitions.js';
-import { hostOf, isLoopback } from '../../types/address.js';
-import { RollcallError } from '../../types/errors.js';
-import { boundNamespace } from '../../types/namespace.js';
-import { Secret } from '../../types/secret.js';
 import type { ClientLogger, ClientOptions } from '../types.js';
 import { kept } from './context.js';
 import { NO_LOG } from './log.js';

@@ -1,25 +1,16 @@
 /** The calls on nodes over one connection: what the client and its sessions have in common. */
 import type * as wire from '../../gen/index.js';
 import type { OperationResponse } from '../../gen/index.js';
+import type { Time } from '../../lib/environment.js';
+import { isRollcallError } from '../../model/errors.js';
+import { type AclEntry, NULL_DATA, type TreeNode } from '../../model/node.js';
+import { parentPath } from '../../model/path.js';
 import { NODE_KINDS, statFrom } from '../../rpc/convert.js';
+import type { Outgoing } from '../../rpc/message-types.js';
 import { plainOf } from '../../rpc/schema.js';
-import type { Outgoing } from '../../rpc/shapes.js';
-import { isRollcallError } from '../../types/errors.js';
-import { type AclEntry, NULL_DATA, type TreeNode } from '../../types/node.js';
-import { parentPath } from '../../types/path.js';
-import type { Time } from '../../types/ports.js';
 import type * as api from '../types.js';
-import {
-  type CallName,
-  check,
-  checkObject,
-  checkOptions,
-  checkText,
-  checkWatch,
-  checkWork,
-} from './checks.js';
 import type { Connection } from './connection.js';
-import { sharedLimit } from './limit.js';
+import { sharedLimit } from './deadline.js';
 import {
   answered,
   isText,
@@ -33,6 +24,15 @@ import {
   readTerms,
   unless,
 } from './operation.js';
+import {
+  type CallName,
+  check,
+  checkObject,
+  checkOptions,
+  checkText,
+  checkWatch,
+  checkWork,
+} from './validate.js';
 import { TreeWatch } from './watch.js';
 
 export interface TreeTerms {

@@ -3,19 +3,20 @@
  * for the next until the deadline, as long as asking twice does no harm; otherwise the failure says
  * whether the call may have been applied.
  */
+
+import { delayMs } from '../../lib/backoff.js';
+import { pause } from '../../lib/time/timeout.js';
+import { isRollcallError, RollcallError } from '../../model/errors.js';
 import { services } from '../../rpc/definitions.js';
 import { errorFrom } from '../../rpc/failure.js';
-import type { Method, Outgoing } from '../../rpc/shapes.js';
-import { pause } from '../../time/waiting.js';
-import { delayMs } from '../../types/backoff.js';
-import { isRollcallError, RollcallError } from '../../types/errors.js';
+import type { Method, Outgoing } from '../../rpc/message-types.js';
 import type { MemberCallOptions } from '../types.js';
 import type { Channel, ChannelFactory } from './channel.js';
-import { checkedEndpoint, checkRequest, checkSignal, checkTimeout } from './checks.js';
-import { onAbort, underLimit } from './limit.js';
+import { onAbort, underLimit } from './deadline.js';
 import { aborted, closed, lost, unreachable, withOutcome } from './operation.js';
-import type { StreamTerms } from './stream-link.js';
+import type { StreamTerms } from './session-stream.js';
 import { REQUEST_BACKOFF } from './time.js';
+import { checkedEndpoint, checkRequest, checkSignal, checkTimeout } from './validate.js';
 
 /** A call of its own, outside any stream, and what comes of it. */
 export interface Question<Request, Response> {

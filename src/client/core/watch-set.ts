@@ -2,14 +2,15 @@
  * The watches of one connection: which still have to be started on the open stream, under which ids
  * they run there, when one that was turned away is started again, and what concerns all of them at once.
  */
+
+import { filterText } from '../../catalog/filter.js';
 import type * as wire from '../../gen/index.js';
-import { filterText } from '../../roll/filter.js';
+import { delayMs } from '../../lib/backoff.js';
+import type { Cancel, Random, Time } from '../../lib/environment.js';
+import { ownTimers } from '../../lib/time/system-clock.js';
+import type { RollcallError } from '../../model/errors.js';
 import { filterMessage } from '../../rpc/convert.js';
 import { errorFrom } from '../../rpc/failure.js';
-import { ownTimers } from '../../time/system.js';
-import { delayMs } from '../../types/backoff.js';
-import type { RollcallError } from '../../types/errors.js';
-import type { Cancel, Random, Time } from '../../types/ports.js';
 import type { WatchDescription } from '../types.js';
 import {
   closed,
@@ -20,7 +21,7 @@ import {
   verdictOf,
 } from './operation.js';
 import { FRAME_BYTES_MAX, FRAME_OPERATIONS_MAX } from './outbox.js';
-import type { LastHeard } from './stream-link.js';
+import type { LastHeard } from './session-stream.js';
 import { REQUEST_BACKOFF } from './time.js';
 import type { TreeWatch, WatchHost } from './watch.js';
 

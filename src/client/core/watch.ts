@@ -5,17 +5,17 @@
  */
 import type * as wire from '../../gen/index.js';
 import { WatchScope } from '../../gen/index.js';
-import type { Outgoing } from '../../rpc/shapes.js';
-import { ownTimers } from '../../time/system.js';
-import { RollcallError } from '../../types/errors.js';
-import type { InstanceFilter } from '../../types/instance.js';
-import type { TreeNode } from '../../types/node.js';
-import { comparePaths } from '../../types/path.js';
+import { ownTimers } from '../../lib/time/system-clock.js';
+import { RollcallError } from '../../model/errors.js';
+import type { InstanceFilter } from '../../model/instance.js';
+import type { TreeNode } from '../../model/node.js';
+import { comparePaths } from '../../model/path.js';
+import type { Outgoing } from '../../rpc/message-types.js';
 import type * as api from '../types.js';
-import { checkWork, invalid } from './checks.js';
-import { onAbort } from './limit.js';
+import { onAbort } from './deadline.js';
+import { Bell, heard, OVER } from './observable.js';
 import { changesOf, NO_ROOT, nodeOf, type Root } from './operation.js';
-import { Bell, heard, OVER } from './states.js';
+import { checkWork, invalid } from './validate.js';
 
 /** What a watch needs of its connection. */
 export interface WatchHost {

@@ -3,29 +3,34 @@
  * own layers (subset, failover groups, health, zones) narrow them, and a policy picks one. Pickers
  * are built on first use after a change, so a pick between two changes runs only the policy.
  */
-import { passes } from '../../roll/filter.js';
-import { isRoutable, route } from '../../roll/routing.js';
-import { isInShare, isOfNew, stageOf } from '../../roll/split.js';
-import { nameLimit, resultOf } from '../../types/call-errors.js';
-import { CallTimes } from '../../types/call-times.js';
-import { PICK_KINDS_MAX } from '../../types/client-limits.js';
-import { RollcallError } from '../../types/errors.js';
-import type { Instance, InstanceFilter } from '../../types/instance.js';
-import type { Random, Time } from '../../types/ports.js';
-import { Recent } from '../../types/recent.js';
+import { passes } from '../../catalog/filter.js';
+import { isRoutable, route } from '../../catalog/routing.js';
+import { isInShare, isOfNew, stageOf } from '../../catalog/split.js';
+import { Recent } from '../../lib/collections/lru-cache.js';
+import type { Random, Time } from '../../lib/environment.js';
+import { CallTimes } from '../../lib/latency-histogram.js';
+import { PICK_KINDS_MAX } from '../../model/client-limits.js';
+import { nameLimit, resultOf } from '../../model/error-classification.js';
+import { RollcallError } from '../../model/errors.js';
+import type { Instance, InstanceFilter } from '../../model/instance.js';
 import type { Pick, Picker, Policy } from '../balancers/balancer.js';
-import { type Candidate, choose, chooseNew, type Layered } from '../balancers/layers.js';
+import {
+  type Candidate,
+  choose,
+  chooseNew,
+  type Layered,
+} from '../balancers/candidate-selection.js';
+import type { BalancingTerms } from '../balancers/config.js';
 import { Loads } from '../balancers/loads.js';
 import { createPolicy } from '../balancers/policies.js';
 import { subsetOf } from '../balancers/subset.js';
-import type { BalancingTerms } from '../balancers/terms.js';
-import { heard } from '../core/states.js';
+import { heard } from '../core/observable.js';
 import { Alarm } from '../core/time.js';
-import { differenceOf } from '../health/difference.js';
 import { Health, type HealthChange } from '../health/health.js';
+import { differenceOf } from '../health/instance-diff.js';
 import { RetryBudget } from '../health/retry-budget.js';
 import type * as api from '../types.js';
-import type { Called } from './call-book.js';
+import type { Called } from './call-stats-reporter.js';
 
 export interface BalancingHost {
   readonly service: string;

@@ -1,17 +1,18 @@
 /** The catalog of services as a client asks for it: single calls, lists put together from their pages, and the roll as a feed of events. */
+
+import type { RollChange } from '../../catalog/changes.js';
+import { RollView } from '../../catalog/service-view.js';
 import { servicePath } from '../../codec/instance.js';
 import type * as wire from '../../gen/index.js';
 import type { OperationResponse } from '../../gen/index.js';
-import type { RollChange } from '../../roll/changes.js';
-import { RollView } from '../../roll/view.js';
+import type { Time } from '../../lib/environment.js';
+import type { Instance, InstanceSpec } from '../../model/instance.js';
 import { filterMessage, instanceFrom, stateNumber } from '../../rpc/convert.js';
+import type { Outgoing } from '../../rpc/message-types.js';
 import { plainOf } from '../../rpc/schema.js';
-import type { Outgoing } from '../../rpc/shapes.js';
-import type { Instance, InstanceSpec } from '../../types/instance.js';
-import type { Time } from '../../types/ports.js';
-import { checkFilter, checkOptions, checkState } from '../core/checks.js';
 import type { Connection } from '../core/connection.js';
-import { sharedLimit } from '../core/limit.js';
+import { sharedLimit } from '../core/deadline.js';
+import { reader } from '../core/observable.js';
 import {
   answered,
   lengthOf,
@@ -20,7 +21,7 @@ import {
   type ReadTerms,
   readTerms,
 } from '../core/operation.js';
-import { reader } from '../core/states.js';
+import { checkFilter, checkOptions, checkState } from '../core/validate.js';
 import type { TreeWatch } from '../core/watch.js';
 import type * as api from '../types.js';
 

@@ -2,11 +2,15 @@
  * A live view of one service in memory, and picks from it that cost no network. What is known of the
  * service and how far that can be trusted is `known-roll.ts`; here is who is picked from it, and who follows it.
  */
-import { isRoutable } from '../../roll/routing.js';
-import { SILENT } from '../../roll/view.js';
-import { RollcallError } from '../../types/errors.js';
-import { type Instance, isHealthy } from '../../types/instance.js';
-import type { Random } from '../../types/ports.js';
+import { isRoutable } from '../../catalog/routing.js';
+import { SILENT } from '../../catalog/service-view.js';
+import type { Random } from '../../lib/environment.js';
+import { RollcallError } from '../../model/errors.js';
+import { type Instance, isHealthy } from '../../model/instance.js';
+import { underLimit } from '../core/deadline.js';
+import { type Aloud, firstCaller } from '../core/log.js';
+import { heard, reader } from '../core/observable.js';
+import { aborted } from '../core/operation.js';
 import {
   checkOptions,
   checkSignal,
@@ -14,17 +18,13 @@ import {
   checkTimeout,
   checkWhole,
   checkWork,
-} from '../core/checks.js';
-import { underLimit } from '../core/limit.js';
-import { type Aloud, firstCaller } from '../core/log.js';
-import { aborted } from '../core/operation.js';
-import { heard, reader } from '../core/states.js';
+} from '../core/validate.js';
 import type * as api from '../types.js';
 import { Balancing } from './balancing.js';
-import type { CallBook, Called } from './call-book.js';
-import { type KnownHost, KnownRoll } from './known-roll.js';
-import { type RunFunction, runPicked } from './run.js';
-import { balancingTerms, checkBalancing } from './terms.js';
+import { balancingTerms, checkBalancing } from './balancing-config.js';
+import type { CallBook, Called } from './call-stats-reporter.js';
+import { type RunFunction, runPicked } from './retrying-call.js';
+import { type KnownHost, KnownRoll } from './service-cache.js';
 
 export interface DiscoveryHost extends KnownHost {
   readonly random: Random;

@@ -1,5 +1,5 @@
 /** A question to the quorum, one at a time, asked again every second until an answer is taken or nobody asks. */
-import type { Cancel, Time } from '../../types/ports.js';
+import type { Cancel, Time } from '../../lib/environment.js';
 
 export interface QuorumReadHost<T> {
   readonly time: Time;

@@ -4,9 +4,9 @@
  * successes close it, one failure opens it again. What began before it was half open is counted no more: those
  * calls tell of the time before. Pure: time and randomness are handed in.
  */
-import type { Random } from '../../types/ports.js';
+import type { Random } from '../../lib/environment.js';
 import type { BreakerState } from '../api/balancing.js';
-import type { BreakerTerms } from '../balancers/terms.js';
+import type { BreakerTerms } from '../balancers/config.js';
 import { SlidingCounts } from './window.js';
 
 /** What a call says; one that was cancelled says nothing (`cancel`). */

@@ -4,14 +4,14 @@
  * `#out` holds exactly the listed instances that are ejected or whose breaker is open, `#onTrial` those whose breaker is
  * half open.
  */
-import { assert } from '../../types/assert.js';
-import type { Instance } from '../../types/instance.js';
-import type { Random } from '../../types/ports.js';
+import { assert } from '../../lib/assert.js';
+import type { Random } from '../../lib/environment.js';
+import type { Instance } from '../../model/instance.js';
 import type { BreakerState, HealthEvent, InstanceHealth } from '../api/balancing.js';
-import type { BalancingTerms } from '../balancers/terms.js';
+import type { BalancingTerms } from '../balancers/config.js';
 import { type Breaker, type BreakerChange, Breakers, ROUNDING_MS } from './breaker.js';
-import { byId, type Difference, differenceOf, isSameServer } from './difference.js';
-import { createTrack, Ejections, type Track } from './ejection.js';
+import { byId, type Difference, differenceOf, isSameServer } from './instance-diff.js';
+import { createTrack, Ejections, type Track } from './outlier-detection.js';
 
 export type HealthTerms = Pick<
   BalancingTerms,

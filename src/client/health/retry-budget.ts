@@ -4,7 +4,7 @@
  * time. Invariant: whenever a retry is taken from that share, all that were within ten seconds fit into it; on top
  * there are no more than the rate and one second's worth allow.
  */
-import type { RetryTerms } from '../balancers/terms.js';
+import type { RetryTerms } from '../balancers/config.js';
 import { SlidingCounts } from './window.js';
 
 type BudgetTerms = Pick<RetryTerms, 'budgetPercent' | 'retriesMin'>;

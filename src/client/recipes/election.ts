@@ -1,16 +1,16 @@
 /** One leader at a time: a lock whose node says what its holder wants to be known by. */
-import { pause } from '../../time/waiting.js';
-import type { RollcallError } from '../../types/errors.js';
-import { nodesByCreation, type TreeNode } from '../../types/node.js';
-import { checkOptions, checkWork } from '../core/checks.js';
-import { sharedLimit } from '../core/limit.js';
+import { pause } from '../../lib/time/timeout.js';
+import type { RollcallError } from '../../model/errors.js';
+import { nodesByCreation, type TreeNode } from '../../model/node.js';
+import { sharedLimit } from '../core/deadline.js';
 import { LockedOut } from '../core/log.js';
+import { reader, StateCell } from '../core/observable.js';
 import { aborted } from '../core/operation.js';
-import { reader, StateCell } from '../core/states.js';
+import { checkOptions, checkWork } from '../core/validate.js';
 import type * as api from '../types.js';
-import { standingAt, stands } from './line.js';
 import { acquire, type Held, type WaitTerms } from './lock.js';
 import type { RecipeHost } from './shared-session.js';
+import { standingAt, stands } from './wait-queue.js';
 
 /** Before standing again: who removes a leader's node must not make both run in circles. */
 const AGAIN_MS = 200;

@@ -4,15 +4,15 @@
  * set back nor a process that stood still can repeat an id. The machine's own clock is never read.
  */
 import { hostname } from 'node:os';
-import { systemTime } from '../../time/system.js';
-import { isRollcallError, RollcallError } from '../../types/errors.js';
-import type { NodeStat, TreeNode } from '../../types/node.js';
-import { childPath, nameOf } from '../../types/path.js';
-import type { Cancel, Time } from '../../types/ports.js';
-import { check, checkName, checkObject, checkOptions } from '../core/checks.js';
+import type { Cancel, Time } from '../../lib/environment.js';
+import { systemTime } from '../../lib/time/system-clock.js';
+import { isRollcallError, RollcallError } from '../../model/errors.js';
+import type { NodeStat, TreeNode } from '../../model/node.js';
+import { childPath, nameOf } from '../../model/path.js';
 import { NO_LOG } from '../core/log.js';
+import { check, checkName, checkObject, checkOptions } from '../core/validate.js';
 import type { Client, ClientLogger, Ids, IdsOptions } from '../types.js';
-import { childrenAt } from './line.js';
+import { childrenAt } from './wait-queue.js';
 
 export interface IdsHost {
   readonly client: Client;

@@ -1,18 +1,25 @@
 /** Mutual exclusion over ordered ephemeral nodes, by one or by a few at a time: first come, first served. Not re-entrant. */
-import { pause } from '../../time/waiting.js';
-import { isRetryable, isRollcallError, RollcallError } from '../../types/errors.js';
-import type { Cause } from '../../types/event.js';
-import type { TreeNode } from '../../types/node.js';
-import { nameOf, parentPath, ROOT } from '../../types/path.js';
-import { checkOptions, checkWork, timeoutProblem } from '../core/checks.js';
+import { pause } from '../../lib/time/timeout.js';
+import { isRetryable, isRollcallError, RollcallError } from '../../model/errors.js';
+import type { Cause } from '../../model/event.js';
+import type { TreeNode } from '../../model/node.js';
+import { nameOf, parentPath, ROOT } from '../../model/path.js';
 import { EndSignal } from '../core/context.js';
-import { onAbort, underLimit } from '../core/limit.js';
+import { onAbort, underLimit } from '../core/deadline.js';
 import { LockedOut } from '../core/log.js';
 import { aborted, closed, sessionEnded, unless } from '../core/operation.js';
 import type { Entropy } from '../core/random.js';
+import { checkOptions, checkWork, timeoutProblem } from '../core/validate.js';
 import type { Bytes, CreateResult, Lock, LockOptions, Semaphore, Session } from '../types.js';
-import { type GoneListener, lineAt, onceFewer, onceGone, patient, standingAt } from './line.js';
 import type { RecipeHost } from './shared-session.js';
+import {
+  type GoneListener,
+  lineAt,
+  onceFewer,
+  onceGone,
+  patient,
+  standingAt,
+} from './wait-queue.js';
 
 export function createLock(host: RecipeHost, path: string): Lock {
   return placesAt(host, { path, kind: 'lock' }, ({ seat }) => ({

@@ -1,6 +1,7 @@
 /** What locks and elections need of their client, and the session that they share. */
-import type { RollcallError } from '../../types/errors.js';
-import type { Time } from '../../types/ports.js';
+
+import type { Time } from '../../lib/environment.js';
+import type { RollcallError } from '../../model/errors.js';
 import type { Entropy } from '../core/random.js';
 import type { TreeWatch } from '../core/watch.js';
 import type { ClientLogger, Session, Tree } from '../types.js';

@@ -5,11 +5,11 @@
  */
 import type { ChannelCredentials, Client, ClientReadableStream, ServiceError } from '@grpc/grpc-js';
 import type { Instance } from '../../client/index.js';
-import { dialledWhileWanted } from '../../rpc/dialling.js';
-import { healthService } from '../../rpc/loaded.js';
-import { formatHostPort } from '../../types/address.js';
-import { GRPC_HEALTH_WATCHES_MAX } from '../../types/client-limits.js';
-import { claimOf, type GrpcJs, type Health, type WatchHealth } from './rolls.js';
+import { formatHostPort } from '../../lib/net/address.js';
+import { GRPC_HEALTH_WATCHES_MAX } from '../../model/client-limits.js';
+import { dialledWhileWanted } from '../../rpc/dial-policy.js';
+import { healthService } from '../../rpc/health-service.js';
+import { claimOf, type GrpcJs, type Health, type WatchHealth } from './shared-discovery.js';
 
 /** Of the question that servers are asked. */
 export interface HealthOptions {

@@ -4,14 +4,14 @@
  */
 import type { ChannelOptions, experimental, MethodConfig, ServiceConfig } from '@grpc/grpc-js';
 import * as ours from '@grpc/grpc-js';
+import { effectiveEndpoints } from '../../catalog/routing.js';
+import { splitOf } from '../../catalog/split.js';
 import type { Client, DiscoverOptions, Discovery, PickOptions } from '../../client/index.js';
-import { effectiveEndpoints } from '../../roll/routing.js';
-import { splitOf } from '../../roll/split.js';
-import { RollcallError } from '../../types/errors.js';
-import { checkNames, type NamesOf } from '../../types/options.js';
+import { checkNames, type NamesOf } from '../../model/check-options.js';
+import { RollcallError } from '../../model/errors.js';
 import { createHealthWatches, type HealthOptions } from './health.js';
+import { ROLL_POLICY, registerRollPolicy } from './policy/load-balancer.js';
 import type { PolicyTerms } from './policy/picker.js';
-import { ROLL_POLICY, registerRollPolicy } from './policy/roll.js';
 import {
   endpointOf,
   type Follow,
@@ -21,7 +21,7 @@ import {
   grpcJsOf,
   type Result,
   type RollNews,
-} from './rolls.js';
+} from './shared-discovery.js';
 
 /** Of a resolver; `balancer` and `balancing` are those of the views that it makes. */
 export interface ResolverOptions extends Pick<DiscoverOptions, 'balancer' | 'balancing'> {

@@ -1,9 +1,9 @@
 /** Where an instance's HTTP server is: pure. */
 
+import { isRoutable } from '../../catalog/routing.js';
 import type { Instance } from '../../client/index.js';
-import { isRoutable } from '../../roll/routing.js';
-import { formatHostPort } from '../../types/address.js';
-import { TLS_PROTOCOLS } from '../../types/instance.js';
+import { formatHostPort } from '../../lib/net/address.js';
+import { TLS_PROTOCOLS } from '../../model/instance.js';
 
 export interface HttpAddress {
   readonly isSecure: boolean;

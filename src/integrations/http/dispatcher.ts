@@ -6,11 +6,16 @@
 import { type Duplex, Readable } from 'node:stream';
 import { Agent, Dispatcher, EnvHttpProxyAgent, errors, type Pool } from 'undici';
 import type { CallResult, Client, Discovery, Picked, PickOptions } from '../../client/index.js';
-import { limitIn, nameLimit, resultOfStatus, wasLastAttempt } from '../../types/call-errors.js';
-import { DISPATCHER_SERVICES_MAX } from '../../types/client-limits.js';
-import { isTimeout } from '../../types/errors.js';
-import { checkNames, type NamesOf } from '../../types/options.js';
-import { Recent } from '../../types/recent.js';
+import { Recent } from '../../lib/collections/lru-cache.js';
+import { checkNames, type NamesOf } from '../../model/check-options.js';
+import { DISPATCHER_SERVICES_MAX } from '../../model/client-limits.js';
+import {
+  limitIn,
+  nameLimit,
+  resultOfStatus,
+  wasLastAttempt,
+} from '../../model/error-classification.js';
+import { isTimeout } from '../../model/errors.js';
 import { httpAddressOf, locationFor, relocated } from './address.js';
 import { ServicePools } from './pools.js';
 

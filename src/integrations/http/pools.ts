@@ -5,7 +5,7 @@
  */
 import { errors, Pool } from 'undici';
 import type { AcquireOptions, Discovery, Instance, Picked } from '../../client/index.js';
-import { RETIRED_POOL_MS_MAX, RETIRED_POOLS_MAX } from '../../types/client-limits.js';
+import { RETIRED_POOL_MS_MAX, RETIRED_POOLS_MAX } from '../../model/client-limits.js';
 import { httpAddressOf, isOpenFor, originOf, stayOf } from './address.js';
 
 interface Opened {

@@ -4,10 +4,10 @@
  */
 import type { Metric, Registry } from 'prom-client';
 import type * as api from '../../client/index.js';
-import { CallTimes } from '../../types/call-times.js';
-import { RollcallError } from '../../types/errors.js';
-import type { InstanceState } from '../../types/instance.js';
-import { checkNames } from '../../types/options.js';
+import { CallTimes } from '../../lib/latency-histogram.js';
+import { checkNames } from '../../model/check-options.js';
+import { RollcallError } from '../../model/errors.js';
+import type { InstanceState } from '../../model/instance.js';
 
 /** Where the metrics of a view go. */
 export interface InstrumentOptions {
@@ -166,7 +166,7 @@ function samplesOf(name: string, { read }: Row, view: View) {
 
 /**
  * Every metric of a view: its name without the prefix, what it says, and how it is read. Labels are the service and
- * words from short fixed lists, never an instance; `docs/balancing.md` lists them, and a test holds the two together.
+ * words from short fixed lists, never an instance; `docs/guides/balancing.md` lists them, and a test holds the two together.
  */
 interface Sample {
   /** Follows the name of the metric, as in `_bucket`. */

@@ -12,8 +12,8 @@ import {
   type Tracer,
 } from '@opentelemetry/api';
 import type { Discovery, Instance, RunContext, RunOptions } from '../../client/index.js';
-import { RollcallError } from '../../types/errors.js';
-import { checkNames } from '../../types/options.js';
+import { checkNames } from '../../model/check-options.js';
+import { RollcallError } from '../../model/errors.js';
 
 /** How calls are traced. */
 export interface TraceOptions {

@@ -2,8 +2,8 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Server as SecureServer } from 'node:https';
 import type * as api from '../../client/index.js';
-import type { Ending } from '../../serving/ending.js';
-import { RollcallError } from '../../types/errors.js';
+import type { Ending } from '../../lifecycle/graceful-shutdown.js';
+import { RollcallError } from '../../model/errors.js';
 
 /** A server that listens or will. */
 export type HttpServerLike = Server | SecureServer;

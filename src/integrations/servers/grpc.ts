@@ -1,8 +1,14 @@
 /** The door of a gRPC server: binds it unless the application has, and answers `grpc.health.v1` for it. */
 import type { ServerWritableStream, sendUnaryData } from '@grpc/grpc-js';
 import { guarded } from '../../client/core/log.js';
-import { Ending, type Exit, type ExitTerms, HeldCalls, onWanted } from '../../serving/ending.js';
-import { formatHostPort } from '../../types/address.js';
+import { formatHostPort } from '../../lib/net/address.js';
+import {
+  Ending,
+  type Exit,
+  type ExitTerms,
+  HeldCalls,
+  onWanted,
+} from '../../lifecycle/graceful-shutdown.js';
 import {
   cannotListen,
   type GrpcServerLike,
@@ -143,7 +149,7 @@ class GrpcHealth {
 
   /** False: the application answers for itself. */
   async addTo(server: GrpcServerLike): Promise<boolean> {
-    const { healthService } = await import('../../rpc/loaded.js');
+    const { healthService } = await import('../../rpc/health-service.js');
     const handlers = {
       check: (call: { readonly request: Asked }, done: sendUnaryData<Answer>) =>
         this.#check(call.request.service, done),
@@ -163,7 +169,7 @@ class GrpcHealth {
   }
 
   async removeFrom(server: GrpcServerLike): Promise<void> {
-    const { healthService } = await import('../../rpc/loaded.js');
+    const { healthService } = await import('../../rpc/health-service.js');
     server.removeService(healthService());
   }
 

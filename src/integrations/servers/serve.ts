@@ -8,12 +8,12 @@ import { createServer } from 'node:http';
 import { Server as SecureServer } from 'node:https';
 import { constants } from 'node:os';
 import type { Client } from '../../client/index.js';
-import { isHttpServer } from '../../serving/http-drain.js';
-import { endingOf, noteFastify } from '../../serving/server-exit.js';
-import { TIMER_MS_MAX } from '../../time/system.js';
-import { PORT_MAX } from '../../types/address.js';
-import { STATED_FIELDS } from '../../types/instance.js';
-import { checkNames, type NamesOf } from '../../types/options.js';
+import { PORT_MAX } from '../../lib/net/address.js';
+import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
+import { isHttpServer } from '../../lifecycle/http-drain.js';
+import { endingOf, noteFastify } from '../../lifecycle/server-exit.js';
+import { checkNames, type NamesOf } from '../../model/check-options.js';
+import { STATED_FIELDS } from '../../model/instance.js';
 import {
   type App,
   can,

@@ -4,14 +4,14 @@
  */
 import { guarded } from '../../client/core/log.js';
 import type { Client, ClientLogger, Registration } from '../../client/index.js';
-import { keepAsking } from '../../serving/keep-asking.js';
-import { ASKS_TO_END, onSignals } from '../../serving/signals.js';
-import { systemTime } from '../../time/system.js';
-import { pause } from '../../time/waiting.js';
-import { formatHostPort, isWildcard } from '../../types/address.js';
-import { statedOf } from '../../types/instance.js';
+import { formatHostPort, isWildcard } from '../../lib/net/address.js';
+import { systemTime } from '../../lib/time/system-clock.js';
+import { pause } from '../../lib/time/timeout.js';
+import { keepAsking } from '../../lifecycle/check-loop.js';
+import { ASKS_TO_END, onSignals } from '../../lifecycle/signals.js';
+import { statedOf } from '../../model/instance.js';
 import { listenerAt, type Served, type ServeOptions, type ServerDoor } from './apps.js';
-import { Enrolment } from './enrolment.js';
+import { Enrolment } from './registration-loop.js';
 
 /** A connection on which nothing came for so long is closed, once callers go elsewhere. */
 const QUIET_MS = 250;

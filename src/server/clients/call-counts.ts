@@ -2,12 +2,12 @@
  * The recent calls to each service, summed over the cluster. A caller reports to one member, and
  * members exchange their counts in their status messages, so reading a sum needs no request.
  */
-import type { CallWindow } from '../../roll/service-health.js';
-import { CALL_COUNTS_SHARED_MAX } from '../../types/limits.js';
-import type { CallCount } from '../../types/peer.js';
-import type { Clock } from '../../types/ports.js';
+import type { CallWindow } from '../../catalog/service-health.js';
+import type { Clock } from '../../lib/environment.js';
+import { CALL_COUNTS_SHARED_MAX } from '../../model/limits.js';
+import type { CallCount } from '../../model/peer-messages.js';
 import type { Peers } from '../peers.js';
-import type { Calls } from './calls.js';
+import type { Calls } from './call-stats.js';
 
 interface CallCountsDeps {
   readonly calls: Pick<Calls, 'recent' | 'recentServices'>;

@@ -4,23 +4,23 @@
  */
 
 import { SERVICES_ROOT } from '../../codec/instance.js';
-import type { State } from '../../tree/tree.js';
-import { fullPath } from '../../types/namespace.js';
-import type { Clock } from '../../types/ports.js';
+import type { Clock } from '../../lib/environment.js';
+import { fullPath } from '../../model/namespace.js';
+import type { State } from '../../state/state-machine.js';
 import type { Peers } from '../peers.js';
 import type { AttachOptions, MembersFound, MemberView, Sink } from '../service.js';
 import type { Tuning } from '../tuning.js';
-import { mayWatch } from '../watches/visibility.js';
+import { mayWatch } from '../watches/acl-filter.js';
 import { WatchHub } from '../watches/watch-hub.js';
+import { createCertainty, SecondAsking } from './authz-precheck.js';
 import { ClusterCallCounts } from './call-counts.js';
-import { Calls } from './calls.js';
+import { Calls } from './call-stats.js';
 import { ClientConnection, type ConnectionHost, type Slot, unknownOutcome } from './connection.js';
-import { Gate, type Lack } from './gate.js';
-import { Intake, type IntakePorts } from './intake.js';
+import { RollCounts } from './instance-counts.js';
+import { Gate, type Lack } from './read-authorizer.js';
 import { DueConnections, Reads, type Rounds } from './reads.js';
-import { RollCounts } from './roll-counts.js';
+import { Intake, type IntakePorts } from './request-admission.js';
 import { RoutingIndex } from './routing-index.js';
-import { createCertainty, SecondAsking } from './second-asking.js';
 import { createHealthReader } from './service-health.js';
 import { SessionReports, Sessions, type SessionsPorts } from './sessions.js';
 

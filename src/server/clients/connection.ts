@@ -3,17 +3,18 @@
  * waits to be handed to its sink. On an ordered connection answers leave in the order of the requests, so a
  * read keeps its place among the writes (contract C5).
  */
-import { eventAt } from '../../tree/node-event.js';
-import { unreachable } from '../../types/assert.js';
-import type { ErrorCode } from '../../types/errors.js';
-import type { EventBatch } from '../../types/event.js';
-import { Fifo } from '../../types/fifo.js';
-import { NO_SESSION, type Revision, type SessionId } from '../../types/ids.js';
-import { ATTACHMENT_UNSENT_BYTES_MAX, RETRY_AFTER_MS } from '../../types/limits.js';
-import { rootFor, shownPath, shownText } from '../../types/namespace.js';
-import type { SessionAttached } from '../../types/outcome.js';
-import { ROOT } from '../../types/path.js';
-import { holderOf } from '../../types/shares.js';
+
+import { holderOf } from '../../admission/fair-share.js';
+import { unreachable } from '../../lib/assert.js';
+import { Fifo } from '../../lib/collections/queue.js';
+import type { ErrorCode } from '../../model/errors.js';
+import type { EventBatch } from '../../model/event.js';
+import { NO_SESSION, type Revision, type SessionId } from '../../model/ids.js';
+import { ATTACHMENT_UNSENT_BYTES_MAX, RETRY_AFTER_MS } from '../../model/limits.js';
+import { rootFor, shownPath, shownText } from '../../model/namespace.js';
+import type { SessionAttached } from '../../model/outcome.js';
+import { ROOT } from '../../model/path.js';
+import { eventAt } from '../../state/node-event.js';
 import type {
   Attachment,
   AttachOptions,
@@ -27,7 +28,7 @@ import type {
   WatchStart,
 } from '../service.js';
 import { isResumed, type Subscriber, type Watch } from '../watches/watch.js';
-import { Reporter } from './calls.js';
+import { Reporter } from './call-stats.js';
 import { atShownPath } from './queries.js';
 
 /** A request under way. Reads and watch starts carry their `work`; changes wait for their outcome. */
@@ -429,7 +430,7 @@ export class ClientConnection implements Attachment, Subscriber {
 
 /**
  * What a client in a namespace is told, with paths and names as it knows them. Its questions and their answers are placed where
- * they are answered (`queries.ts`), changes and theirs in the tree (`tree/tree.ts`).
+ * they are answered (`queries.ts`), changes and theirs in the tree (`state/state-machine.ts`).
  */
 function shownDelivery(delivery: Delivery, root: string): Delivery {
   switch (delivery.type) {

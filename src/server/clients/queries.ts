@@ -5,18 +5,13 @@
 
 import { suspectTimeoutOf } from '../../codec/balancing-fields.js';
 import { instancePath, isInstancePath, SERVICES_ROOT, servicePath } from '../../codec/instance.js';
-import { permits } from '../../tree/access.js';
-import type { RecordedDeparture } from '../../tree/departures.js';
-import type { ChangesPage, ChangesRequest } from '../../tree/past.js';
-import type { SuspectInfo } from '../../tree/service-members.js';
-import type { Registrant } from '../../tree/state.js';
-import type { Tree } from '../../tree/tree.js';
-import type { NamedRule, Verb, Verdict } from '../../types/access.js';
-import { formatHostPort } from '../../types/address.js';
-import { unreachable } from '../../types/assert.js';
-import { NO_INDEX, NO_SESSION, type Revision } from '../../types/ids.js';
-import type { RememberedSuspect } from '../../types/instance.js';
-import { PAGE_BYTES_MAX, PAGE_NODES_MAX, WHOLE_ANSWER_BYTES_MAX } from '../../types/limits.js';
+import { unreachable } from '../../lib/assert.js';
+import { formatHostPort } from '../../lib/net/address.js';
+import type { NamedRule, Verb, Verdict } from '../../model/access.js';
+import type { AuditAction, AuditEntry, Departure } from '../../model/audit-records.js';
+import { NO_INDEX, NO_SESSION, type Revision } from '../../model/ids.js';
+import type { RememberedSuspect } from '../../model/instance.js';
+import { PAGE_BYTES_MAX, PAGE_NODES_MAX, WHOLE_ANSWER_BYTES_MAX } from '../../model/limits.js';
 import {
   fullName,
   fullPath,
@@ -25,16 +20,21 @@ import {
   shownName,
   shownPath,
   shownText,
-} from '../../types/namespace.js';
-import { NO_NAMES, type OverrideOf, READ, type TreeNode, WRITE } from '../../types/node.js';
-import { compareNames, nameOf, parentPath, ROOT } from '../../types/path.js';
-import type { AuditAction, AuditEntry, Departure } from '../../types/record.js';
-import { NO_SETTINGS } from '../../types/settings.js';
+} from '../../model/namespace.js';
+import { NO_NAMES, type OverrideOf, READ, type TreeNode, WRITE } from '../../model/node.js';
+import { compareNames, nameOf, parentPath, ROOT } from '../../model/path.js';
+import { NO_SETTINGS } from '../../model/settings.js';
+import { permits } from '../../state/acl.js';
+import type { RecordedDeparture } from '../../state/departures.js';
+import type { SuspectInfo } from '../../state/service-members.js';
+import type { Tree } from '../../state/state-machine.js';
+import type { Registrant } from '../../state/tables.js';
+import type { ChangesPage, ChangesRequest } from '../../state/value-history.js';
 import type { Answer, PointRead, Query } from '../query.js';
-import { statFor } from '../watches/visibility.js';
+import { statFor } from '../watches/acl-filter.js';
 import type { WatchHub } from '../watches/watch-hub.js';
-import type { Gate } from './gate.js';
-import type { RollCounts } from './roll-counts.js';
+import type { RollCounts } from './instance-counts.js';
+import type { Gate } from './read-authorizer.js';
 import type { RoutingIndex } from './routing-index.js';
 import type { HealthReader } from './service-health.js';
 

@@ -7,19 +7,19 @@
  * Invariant: a read runs only when slot.index ≤ applied index and its turn has come.
  */
 
-import type { State } from '../../tree/tree.js';
-import { unreachable } from '../../types/assert.js';
-import type { Index, Revision } from '../../types/ids.js';
-import { CLIENTS_TURN_MS_MAX } from '../../types/limits.js';
-import type { Clock } from '../../types/ports.js';
-import { Lanes } from '../../types/shares.js';
+import { Lanes } from '../../admission/fair-share.js';
+import { unreachable } from '../../lib/assert.js';
+import type { Clock } from '../../lib/environment.js';
+import type { Index, Revision } from '../../model/ids.js';
+import { CLIENTS_TURN_MS_MAX } from '../../model/limits.js';
+import type { State } from '../../state/state-machine.js';
 import type { Delivery, Failure, ReadRequest, WatchStart } from '../service.js';
-import { mayFollow } from '../watches/visibility.js';
+import { mayFollow } from '../watches/acl-filter.js';
 import type { WatchHub } from '../watches/watch-hub.js';
 import { type ClientConnection, notApplied, type Slot } from './connection.js';
-import type { Gate } from './gate.js';
+import type { RollCounts } from './instance-counts.js';
 import { bytesOf, evaluate } from './queries.js';
-import type { RollCounts } from './roll-counts.js';
+import type { Gate } from './read-authorizer.js';
 import type { RoutingIndex } from './routing-index.js';
 import type { HealthReader } from './service-health.js';
 

@@ -3,23 +3,24 @@
  * paged reads of those. A service is indexed when it is first asked for, and then follows the
  * applied events. Invariant: the index describes the tree as it is now.
  */
+
+import { instancesOf } from '../../catalog/filter.js';
+import { effectiveInstancesOf, needsRouting } from '../../catalog/routing.js';
+import { RollList, type SettingsView, settingsOf } from '../../catalog/service-view.js';
+import { splitOf } from '../../catalog/split.js';
 import {
   decodeInstance,
   isInstancePath,
   mayNeedRouting,
   servicePath,
 } from '../../codec/instance.js';
-import { instancesOf } from '../../roll/filter.js';
-import { effectiveInstancesOf, needsRouting } from '../../roll/routing.js';
-import { splitOf } from '../../roll/split.js';
-import { RollList, type SettingsView, settingsOf } from '../../roll/view.js';
-import type { State } from '../../tree/tree.js';
-import type { TreeEvent } from '../../types/event.js';
-import { madeOnce } from '../../types/groups.js';
-import type { Instance, InstanceFilter } from '../../types/instance.js';
-import { ROLL_SETS_INSTANCES_MAX } from '../../types/limits.js';
-import type { TreeNode } from '../../types/node.js';
-import { nameOf, parentPath } from '../../types/path.js';
+import { madeOnce } from '../../lib/collections/group-by.js';
+import type { TreeEvent } from '../../model/event.js';
+import type { Instance, InstanceFilter } from '../../model/instance.js';
+import { ROLL_SETS_INSTANCES_MAX } from '../../model/limits.js';
+import type { TreeNode } from '../../model/node.js';
+import { nameOf, parentPath } from '../../model/path.js';
+import type { State } from '../../state/state-machine.js';
 
 const ALL = {
   limit: Number.POSITIVE_INFINITY,

@@ -1,9 +1,9 @@
 /** Gathers what this member knows about a service, and evaluates its health. */
-import { evaluateHealth } from '../../roll/service-health.js';
-import type { Clock } from '../../types/ports.js';
-import type { ServiceHealth } from '../../types/service-health.js';
+import { evaluateHealth } from '../../catalog/service-health.js';
+import type { Clock } from '../../lib/environment.js';
+import type { ServiceHealth } from '../../model/service-health.js';
 import type { ClusterCallCounts } from './call-counts.js';
-import type { RollCounts } from './roll-counts.js';
+import type { RollCounts } from './instance-counts.js';
 
 interface HealthDeps {
   readonly counts: Pick<RollCounts, 'healthInputOf'>;

@@ -3,22 +3,22 @@
  * one, the reports to the leader, and the leader's countdowns.
  */
 
-import type { SessionChange, State } from '../../tree/tree.js';
-import { unreachable } from '../../types/assert.js';
-import { type Index, NO_SESSION, type SessionId } from '../../types/ids.js';
+import { unreachable } from '../../lib/assert.js';
+import type { Clock } from '../../lib/environment.js';
+import { type Index, NO_SESSION, type SessionId } from '../../model/ids.js';
 import {
   CONFIRMATION_AGE_MS_MAX,
   SESSION_REPORT_ATTACHMENTS_MAX,
   TOUCH_AGE_MS_MAX,
-} from '../../types/limits.js';
-import type { SessionAttached } from '../../types/outcome.js';
+} from '../../model/limits.js';
+import type { SessionAttached } from '../../model/outcome.js';
 import {
   numbersFrom,
   type SessionEpoch,
   type SessionReport,
   type SessionReportReply,
-} from '../../types/peer.js';
-import type { Clock } from '../../types/ports.js';
+} from '../../model/peer-messages.js';
+import type { SessionChange, State } from '../../state/state-machine.js';
 import type { SessionEnd } from '../service.js';
 import type { ClientConnection } from './connection.js';
 

@@ -2,9 +2,10 @@
  * The disk of the log while the member runs: whether it keeps up with the writes, and whether the log is still there.
  * Once it has stalled it is tried with small writes until it is well again.
  */
+
+import type { Logger } from '../../lib/environment.js';
+import { LOG_PLACE_CHECK_MS } from '../../model/limits.js';
 import type { LogStore } from '../../storage/wal.js';
-import { LOG_PLACE_CHECK_MS } from '../../types/limits.js';
-import type { Logger } from '../../types/ports.js';
 
 export interface LogDiskPorts {
   readonly log: Pick<LogStore, 'append' | 'isInPlace'>;

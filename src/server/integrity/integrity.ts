@@ -4,12 +4,9 @@
  * must be fenced is asked at the end of each turn, before anything of that turn is shown.
  */
 
-import type { Raft } from '../../raft/raft.js';
-import type { LogStore } from '../../storage/wal.js';
-import { DIGEST_FORMAT } from '../../tree/tracked.js';
-import type { State, Tree } from '../../tree/tree.js';
-import { assert } from '../../types/assert.js';
-import type { MemberId, Revision } from '../../types/ids.js';
+import { assert } from '../../lib/assert.js';
+import type { Clock } from '../../lib/environment.js';
+import type { MemberId, Revision } from '../../model/ids.js';
 import {
   DIGEST_MARK_MS,
   DIGEST_MARK_REVISIONS,
@@ -18,14 +15,17 @@ import {
   DIGEST_SPLIT_MS,
   FENCINGS_MAX,
   FENCINGS_WINDOW_MS,
-} from '../../types/limits.js';
-import type { EntryBatch } from '../../types/log.js';
-import { quorumSize } from '../../types/membership.js';
-import type { DigestReport, Remembered } from '../../types/peer.js';
-import type { Clock } from '../../types/ports.js';
+} from '../../model/limits.js';
+import { quorumSize } from '../../model/membership.js';
+import type { DigestReport, Remembered } from '../../model/peer-messages.js';
+import type { EntryBatch } from '../../model/raft-log.js';
+import type { Raft } from '../../raft/raft.js';
+import { DIGEST_FORMAT } from '../../state/dirty-tracking.js';
+import type { State, Tree } from '../../state/state-machine.js';
+import type { LogStore } from '../../storage/wal.js';
+import { addMark } from '../clients/authz-precheck.js';
 import { type ConnectionHost, notApplied } from '../clients/connection.js';
-import type { Intake } from '../clients/intake.js';
-import { addMark } from '../clients/second-asking.js';
+import type { Intake } from '../clients/request-admission.js';
 import type { Outgoing, Peers } from '../peers.js';
 import {
   addOwnEntry,

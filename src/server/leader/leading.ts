@@ -4,16 +4,16 @@
  * begun past its deadline (contract S4, S5). Nothing here survives the loss of leadership.
  */
 import { versionNeeded } from '../../codec/command.js';
+import type { Clock } from '../../lib/environment.js';
+import type { CommandBody, LeaderCommand } from '../../model/command.js';
+import type { TreeEvent } from '../../model/event.js';
+import type { Index, MemberId, SessionId, Term } from '../../model/ids.js';
+import { EXPIRIES_PER_TICK_MAX, RESTORED_SESSION_MS } from '../../model/limits.js';
+import type { Forward, SessionReport } from '../../model/peer-messages.js';
+import type { EntryBatch } from '../../model/raft-log.js';
+import type { SessionInfo } from '../../model/session.js';
 import type { Raft } from '../../raft/raft.js';
-import type { State } from '../../tree/tree.js';
-import type { CommandBody, LeaderCommand } from '../../types/command.js';
-import type { TreeEvent } from '../../types/event.js';
-import type { Index, MemberId, SessionId, Term } from '../../types/ids.js';
-import { EXPIRIES_PER_TICK_MAX, RESTORED_SESSION_MS } from '../../types/limits.js';
-import type { EntryBatch } from '../../types/log.js';
-import type { Forward, SessionReport } from '../../types/peer.js';
-import type { Clock } from '../../types/ports.js';
-import type { SessionInfo } from '../../types/session.js';
+import type { State } from '../../state/state-machine.js';
 import type { Rounds } from '../clients/reads.js';
 import type { Outgoing, Peers } from '../peers.js';
 import type { ProposalFigures } from '../service.js';
@@ -25,7 +25,7 @@ import {
   type DueSession,
   Reaper,
   SessionClocks,
-} from './countdowns.js';
+} from './expiry-timers.js';
 import { SuspectMonitor } from './suspect-monitor.js';
 
 /** The log, as its leader writes to it. */

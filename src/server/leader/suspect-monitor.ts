@@ -10,23 +10,24 @@
  * An evaluation reads all suspects of a service. To keep the event loop responsive in a mass
  * timeout, a large service is evaluated less often, and many services take turns.
  */
+
+import { sideOf, splitOf } from '../../catalog/split.js';
+import { type Suspect, type SuspectPolicy, selectSuspects } from '../../catalog/suspects.js';
 import { suspectTimeoutOf } from '../../codec/balancing-fields.js';
 import { decodeSettings } from '../../codec/settings.js';
-import { sideOf, splitOf } from '../../roll/split.js';
-import { type Suspect, type SuspectPolicy, selectSuspects } from '../../roll/suspects.js';
-import type { AddressClaim, ServiceMember, SuspectInfo } from '../../tree/service-members.js';
-import { addressKey } from '../../tree/suspects.js';
-import type { State } from '../../tree/tree.js';
-import type { UpdateSuspect } from '../../types/command.js';
-import type { TreeEvent } from '../../types/event.js';
-import { groupBy } from '../../types/groups.js';
-import { NO_SESSION, type SessionId } from '../../types/ids.js';
-import { isHealthy } from '../../types/instance.js';
-import { EXPIRIES_PER_TICK_MAX } from '../../types/limits.js';
-import { rootAbove } from '../../types/namespace.js';
-import { parentPath } from '../../types/path.js';
-import { NO_SETTINGS } from '../../types/settings.js';
-import type { SessionClocks } from './countdowns.js';
+import { groupBy } from '../../lib/collections/group-by.js';
+import type { UpdateSuspect } from '../../model/command.js';
+import type { TreeEvent } from '../../model/event.js';
+import { NO_SESSION, type SessionId } from '../../model/ids.js';
+import { isHealthy } from '../../model/instance.js';
+import { EXPIRIES_PER_TICK_MAX } from '../../model/limits.js';
+import { rootAbove } from '../../model/namespace.js';
+import { parentPath } from '../../model/path.js';
+import { NO_SETTINGS } from '../../model/settings.js';
+import type { AddressClaim, ServiceMember, SuspectInfo } from '../../state/service-members.js';
+import type { State } from '../../state/state-machine.js';
+import { addressKey } from '../../state/suspects.js';
+import type { SessionClocks } from './expiry-timers.js';
 
 /** A service is evaluated without a change too: an override of an unlisted suspect has no event. */
 const EVALUATE_EVERY_MS = 1_000;

@@ -3,14 +3,13 @@
  * leads those that learn to their vote. An asker is answered when the change is committed, or cannot be any more.
  */
 import { isReadable } from '../../codec/membership.js';
-import type { ConfigurationAnswer, Raft } from '../../raft/raft.js';
-import type { State } from '../../tree/tree.js';
-import { memberNamed, signature } from '../../types/access.js';
-import type { LeaderCommand } from '../../types/command.js';
-import type { ErrorCode } from '../../types/errors.js';
-import type { Index, MemberId, Revision, Term } from '../../types/ids.js';
-import { MEMBERSHIP_QUESTIONS_MAX, WAITING_NEWCOMERS_MAX } from '../../types/limits.js';
-import type { Configuration, ConfiguredMember } from '../../types/log.js';
+import type { Clock } from '../../lib/environment.js';
+import { memberNamed, signature } from '../../model/access.js';
+import { FIRST_VERSION, newsBetween } from '../../model/cluster-version.js';
+import type { LeaderCommand } from '../../model/command.js';
+import type { ErrorCode } from '../../model/errors.js';
+import type { Index, MemberId, Revision, Term } from '../../model/ids.js';
+import { MEMBERSHIP_QUESTIONS_MAX, WAITING_NEWCOMERS_MAX } from '../../model/limits.js';
 import {
   done,
   type MembershipAnswer,
@@ -19,15 +18,16 @@ import {
   quorumSize,
   refusal,
   type UpgradeRequest,
-} from '../../types/membership.js';
+} from '../../model/membership.js';
 import {
   type MemberStatus,
   type MembershipQuestion,
   type MembershipReply,
   numbersFrom,
-} from '../../types/peer.js';
-import type { Clock } from '../../types/ports.js';
-import { FIRST_VERSION, newsBetween } from '../../types/version.js';
+} from '../../model/peer-messages.js';
+import type { Configuration, ConfiguredMember } from '../../model/raft-log.js';
+import type { ConfigurationAnswer, Raft } from '../../raft/raft.js';
+import type { State } from '../../state/state-machine.js';
 import type { Outgoing, Peers } from '../peers.js';
 import type { Tuning } from '../tuning.js';
 import { type Cluster, type Plan, planAct, planJoin, planOwn, planVoters } from './plan.js';

@@ -5,17 +5,18 @@
  * Invariants: one change moves one member; none leaves fewer voters awake than must agree after it; a replacement
  * never raises that number: the dead voter goes first, then its successor votes.
  */
-import { type ErrorCode, RollcallError } from '../../types/errors.js';
-import type { History } from '../../types/history.js';
-import type { MemberId } from '../../types/ids.js';
-import { LEARNERS_MAX, REMOVED_MEMBERS_MAX } from '../../types/limits.js';
-import type { Configuration, ConfiguredMember, MembershipAct } from '../../types/log.js';
+
+import type { History } from '../../model/cluster-epoch.js';
+import { type ErrorCode, RollcallError } from '../../model/errors.js';
+import type { MemberId } from '../../model/ids.js';
+import { LEARNERS_MAX, REMOVED_MEMBERS_MAX } from '../../model/limits.js';
 import {
   describeSurvival,
   type MemberAction,
   quorumSize,
   VOTER_TARGETS,
-} from '../../types/membership.js';
+} from '../../model/membership.js';
+import type { Configuration, ConfiguredMember, MembershipAct } from '../../model/raft-log.js';
 
 /** What the leader knows of the members. */
 export interface Cluster {

@@ -1,7 +1,8 @@
 /** The nodes that hold most, and those with most children: found by a walk over the whole tree, a page at a time. */
-import type { Tree } from '../../tree/tree.js';
-import type { LargeNode } from '../../types/examination.js';
-import { PAGE_BYTES_MAX, PAGE_NODES_MAX } from '../../types/limits.js';
+
+import type { LargeNode } from '../../model/diagnostics.js';
+import { PAGE_BYTES_MAX, PAGE_NODES_MAX } from '../../model/limits.js';
+import type { Tree } from '../../state/state-machine.js';
 
 const PAGE = { limit: PAGE_NODES_MAX, bytesMax: PAGE_BYTES_MAX, withData: false };
 

@@ -1,13 +1,13 @@
 /**
  * Every metric that is read from the member when scraped: its name without the prefix, what it says, and
  * where it stands in a reading. No label ever holds a path, a session or an address; the number of series
- * is bounded. `docs/metrics.md` lists them, and a test holds the two together.
+ * is bounded. `docs/reference/metrics.md` lists them, and a test holds the two together.
  */
 
-import { PENDING_BYTES_MAX, PENDING_REQUESTS_MAX } from '../../types/limits.js';
-import { compareHealth } from '../../types/service-health.js';
-import type { Readable, Sample } from './readable.js';
-import type { InstanceCount, Reading } from './reading.js';
+import { PENDING_BYTES_MAX, PENDING_REQUESTS_MAX } from '../../model/limits.js';
+import { compareHealth } from '../../model/service-health.js';
+import type { Readable, Sample } from './custom-collector.js';
+import type { InstanceCount, Reading } from './scrape-snapshot.js';
 
 interface MetricRow extends Pick<Readable, 'type' | 'help'> {
   readonly values: (reading: Reading) => Sample[];

@@ -3,9 +3,9 @@
  * member is (`metric-table.ts`) is read once for each scrape, all of it at the same moment.
  */
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
+import { RecentMax, register, type Sample } from './custom-collector.js';
 import { TABLE } from './metric-table.js';
-import { RecentMax, register, type Sample } from './readable.js';
-import type { Reading } from './reading.js';
+import type { Reading } from './scrape-snapshot.js';
 import { type SlowAnswer, SlowRequests } from './slow-requests.js';
 
 type ExpiryReason = 'timeout' | 'grace' | 'revoked';

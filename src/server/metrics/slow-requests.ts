@@ -1,9 +1,10 @@
 /** The slowest requests of each minute of the last hour. A quiet minute keeps its own, however bad another was. */
+
+import { ByteReader } from '../../codec/byte-buffer.js';
 import { decodeBody } from '../../codec/command.js';
-import { ByteReader } from '../../codec/cursor.js';
-import type { SlowRequest } from '../../types/examination.js';
-import { Fifo } from '../../types/fifo.js';
-import { SLOW_REQUESTS_A_MINUTE } from '../../types/limits.js';
+import { Fifo } from '../../lib/collections/queue.js';
+import type { SlowRequest } from '../../model/diagnostics.js';
+import { SLOW_REQUESTS_A_MINUTE } from '../../model/limits.js';
 import type { ReadRequest, Request, WriteRequest } from '../service.js';
 import { keepLargest } from './largest-nodes.js';
 

@@ -4,26 +4,26 @@
  * are queued before its answers, so an event precedes every newer read (contract W10).
  */
 import { decodeCommand, peekEnvelope, versionNeeded } from '../../codec/command.js';
-import { decodeConfiguration } from '../../codec/run.js';
-import type { ApplyResult, State, Tree } from '../../tree/tree.js';
-import { assert } from '../../types/assert.js';
-import type { Command, CommandBody, EntryContext, Envelope } from '../../types/command.js';
-import { Fifo } from '../../types/fifo.js';
-import { asIndex, type Revision } from '../../types/ids.js';
-import type { Configuration, Run, SnapshotMeta } from '../../types/log.js';
-import { newerVersion } from '../../types/version.js';
+import { decodeConfiguration } from '../../codec/log-batch.js';
+import { assert } from '../../lib/assert.js';
+import { Fifo } from '../../lib/collections/queue.js';
+import { newerVersion } from '../../model/cluster-version.js';
+import type { Command, CommandBody, EntryContext, Envelope } from '../../model/command.js';
+import { asIndex, type Revision } from '../../model/ids.js';
+import type { Configuration, Run, SnapshotMeta } from '../../model/raft-log.js';
+import type { ApplyResult, State, Tree } from '../../state/state-machine.js';
 import {
   type ClientConnection,
   notApplied,
   type Slot,
   unknownOutcome,
 } from '../clients/connection.js';
-import type { Gate } from '../clients/gate.js';
+import type { RollCounts } from '../clients/instance-counts.js';
+import type { Gate } from '../clients/read-authorizer.js';
 import type { Reads } from '../clients/reads.js';
-import type { RollCounts } from '../clients/roll-counts.js';
 import type { RoutingIndex } from '../clients/routing-index.js';
 import type { Sessions } from '../clients/sessions.js';
-import type { RecentEvents } from '../timeline/recent-events.js';
+import type { RecentEvents } from '../events/recent-events.js';
 import type { WatchHub } from '../watches/watch-hub.js';
 import type { OriginQueue } from '../writes/forwarding.js';
 

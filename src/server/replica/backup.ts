@@ -3,14 +3,14 @@
  * The first block says whose it is. It holds every change that was acknowledged, by any member, before it was asked for.
  */
 import { decodeCheckpointMeta, encodeBackupHead } from '../../codec/checkpoint.js';
-import { pause, within } from '../../time/waiting.js';
+import type { Time } from '../../lib/environment.js';
+import { pause, within } from '../../lib/time/timeout.js';
+import { MEMBER_ITSELF } from '../../model/access.js';
+import { isRollcallError, RollcallError } from '../../model/errors.js';
+import type { Revision } from '../../model/ids.js';
+import { BACKUP_BEGINS_MS_MAX, BACKUP_PAUSE_MS, BACKUP_PIECE_BYTES } from '../../model/limits.js';
 import type { CheckpointChunk, CheckpointRequest } from '../../transport/transport.js';
-import { MEMBER_ITSELF } from '../../types/access.js';
-import { isRollcallError, RollcallError } from '../../types/errors.js';
-import type { Revision } from '../../types/ids.js';
-import { BACKUP_BEGINS_MS_MAX, BACKUP_PAUSE_MS, BACKUP_PIECE_BYTES } from '../../types/limits.js';
-import type { Time } from '../../types/ports.js';
-import { CERTAIN_READ } from '../clients/second-asking.js';
+import { CERTAIN_READ } from '../clients/authz-precheck.js';
 import type { Attachment, Delivery, Service } from '../service.js';
 import type { Checkpointer } from './checkpointer.js';
 

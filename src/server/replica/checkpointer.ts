@@ -6,19 +6,19 @@
  */
 
 import { encodeCheckpointMeta, encodeRows } from '../../codec/checkpoint.js';
+import type { Time } from '../../lib/environment.js';
+import { RollcallError } from '../../model/errors.js';
+import type { Index } from '../../model/ids.js';
+import { CHECKPOINT_HELD_LOG_BYTES_MAX, CHECKPOINT_HELD_MS } from '../../model/limits.js';
+import type { CheckpointMeta, CheckpointRow, SnapshotMeta } from '../../model/raft-log.js';
 import type { Raft } from '../../raft/raft.js';
+import type { DirtyRows } from '../../state/dirty-tracking.js';
+import type { Tree } from '../../state/state-machine.js';
+import { StoredDigest } from '../../state/stored-digest.js';
 import type { CheckpointSnapshot, CheckpointStore } from '../../storage/checkpoint-store.js';
 import type { RowSlice } from '../../storage/state-database.js';
 import type { LogStore } from '../../storage/wal.js';
 import type { CheckpointChunk, CheckpointRequest } from '../../transport/transport.js';
-import { StoredDigest } from '../../tree/stored-digest.js';
-import type { DirtyRows } from '../../tree/tracked.js';
-import type { Tree } from '../../tree/tree.js';
-import { RollcallError } from '../../types/errors.js';
-import type { Index } from '../../types/ids.js';
-import { CHECKPOINT_HELD_LOG_BYTES_MAX, CHECKPOINT_HELD_MS } from '../../types/limits.js';
-import type { CheckpointMeta, CheckpointRow, SnapshotMeta } from '../../types/log.js';
-import type { Time } from '../../types/ports.js';
 import type { Tuning } from '../tuning.js';
 import type { Applier } from './applier.js';
 

@@ -7,21 +7,21 @@
 
 import { decodeCheckpointMeta, decodeRows } from '../../codec/checkpoint.js';
 import { versionNeeded } from '../../codec/command.js';
-import { decodeConfiguration } from '../../codec/run.js';
+import { decodeConfiguration } from '../../codec/log-batch.js';
+import type { Logger, Time } from '../../lib/environment.js';
+import { within } from '../../lib/time/timeout.js';
+import { newerVersion, refuseUnread } from '../../model/cluster-version.js';
+import { RollcallError } from '../../model/errors.js';
+import type { Revision } from '../../model/ids.js';
+import type { CheckpointMeta, CheckpointRow, Run, SnapshotMeta } from '../../model/raft-log.js';
 import type { InstallOrder } from '../../raft/raft.js';
+import type { HistoryOptions } from '../../state/event-history.js';
+import { Tree, type TreeLoader } from '../../state/state-machine.js';
 import type { CheckpointStore, Install, RowDigest } from '../../storage/checkpoint-store.js';
 import type { MemberStorage, OpenedLog } from '../../storage/open.js';
 import { StateDamage } from '../../storage/state-database.js';
 import type { LogStore, RecoveredLog } from '../../storage/wal.js';
-import { within } from '../../time/waiting.js';
 import type { CheckpointChunk, Transport } from '../../transport/transport.js';
-import type { HistoryOptions } from '../../tree/history.js';
-import { Tree, type TreeLoader } from '../../tree/tree.js';
-import { RollcallError } from '../../types/errors.js';
-import type { Revision } from '../../types/ids.js';
-import type { CheckpointMeta, CheckpointRow, Run, SnapshotMeta } from '../../types/log.js';
-import type { Logger, Time } from '../../types/ports.js';
-import { newerVersion, refuseUnread } from '../../types/version.js';
 import type { Tuning } from '../tuning.js';
 import type { Checkpointer } from './checkpointer.js';
 

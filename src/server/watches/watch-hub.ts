@@ -4,19 +4,20 @@
  * when its connection is full, another watch of it lags, or enough others were told in this piece of work,
  * it notes where it stands and later reads on from the history, together with the connection's other watches.
  */
+
+import { Tally } from '../../admission/fair-share.js';
 import { isServicesRoot, servicePath } from '../../codec/instance.js';
-import { NO_DATA } from '../../tree/row-store.js';
-import type { Tree } from '../../tree/tree.js';
-import { assert } from '../../types/assert.js';
-import { type EventBatch, type TreeEvent, visibleEventType } from '../../types/event.js';
-import { asRevision, type Revision } from '../../types/ids.js';
-import { PAGE_BYTES_MAX, PAGE_NODES_MAX, WATCHES_TOLD_AT_ONCE_MAX } from '../../types/limits.js';
-import { fullName, rootAbove } from '../../types/namespace.js';
-import type { TreeNode } from '../../types/node.js';
-import { comparePaths, nameOf, parentPath } from '../../types/path.js';
-import { Tally } from '../../types/shares.js';
+import { assert } from '../../lib/assert.js';
+import { type EventBatch, type TreeEvent, visibleEventType } from '../../model/event.js';
+import { asRevision, type Revision } from '../../model/ids.js';
+import { PAGE_BYTES_MAX, PAGE_NODES_MAX, WATCHES_TOLD_AT_ONCE_MAX } from '../../model/limits.js';
+import { fullName, rootAbove } from '../../model/namespace.js';
+import type { TreeNode } from '../../model/node.js';
+import { comparePaths, nameOf, parentPath } from '../../model/path.js';
+import { NO_DATA } from '../../state/row-store.js';
+import type { Tree } from '../../state/state-machine.js';
 import type { WatchScope, WatchStart } from '../service.js';
-import { mayFollow, nodeFor, Visibility } from './visibility.js';
+import { mayFollow, nodeFor, Visibility } from './acl-filter.js';
 import {
   type Channel,
   caughtUp,

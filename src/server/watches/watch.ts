@@ -2,8 +2,8 @@
  * Watches, whom they tell and what they are about. A watch is live (told of every event as it happens) or lags behind
  * a position. Invariant: `laggingCount` of a subscriber is the number of its watches that have a position.
  */
-import type { TreeEvent } from '../../types/event.js';
-import { asRevision, type Revision, type SessionId } from '../../types/ids.js';
+import type { TreeEvent } from '../../model/event.js';
+import { asRevision, type Revision, type SessionId } from '../../model/ids.js';
 import type { Delivery, ReadRequest, WatchScope, WatchStart } from '../service.js';
 
 /** What watches need of the connection that they belong to. */

@@ -3,14 +3,16 @@
  * any doubt (another leader, a new link, no progress) everything not applied is sent again, which is
  * harmless because the state machine takes each request number exactly once.
  */
+
+import { Lanes, mayHaveMore, Tally } from '../../admission/fair-share.js';
+import { ByteWriter } from '../../codec/byte-buffer.js';
 import { encodeBody, encodeCommand, versionRaised } from '../../codec/command.js';
-import { ByteWriter } from '../../codec/cursor.js';
-import type { Raft } from '../../raft/raft.js';
-import { memberNamed } from '../../types/access.js';
-import { assert } from '../../types/assert.js';
-import type { Envelope, LeaderCommand } from '../../types/command.js';
-import { Fifo } from '../../types/fifo.js';
-import { type MemberId, NO_SESSION } from '../../types/ids.js';
+import { assert } from '../../lib/assert.js';
+import { Fifo } from '../../lib/collections/queue.js';
+import { memberNamed } from '../../model/access.js';
+import { sinceVersion } from '../../model/cluster-version.js';
+import type { Envelope, LeaderCommand } from '../../model/command.js';
+import { type MemberId, NO_SESSION } from '../../model/ids.js';
 import {
   EARLY_FORWARDS_BYTES_MAX,
   ENTRANCE_BYTES_MAX,
@@ -19,11 +21,10 @@ import {
   PENDING_BYTES_MAX,
   PENDING_REQUEST_BYTES,
   RAFT_APPEND_BYTES_MAX,
-} from '../../types/limits.js';
-import type { EntryBatch } from '../../types/log.js';
-import type { Forward, ForwardReply } from '../../types/peer.js';
-import { Lanes, mayHaveMore, Tally } from '../../types/shares.js';
-import { sinceVersion } from '../../types/version.js';
+} from '../../model/limits.js';
+import type { Forward, ForwardReply } from '../../model/peer-messages.js';
+import type { EntryBatch } from '../../model/raft-log.js';
+import type { Raft } from '../../raft/raft.js';
 import type { ClientConnection, Slot } from '../clients/connection.js';
 import type { Outgoing } from '../peers.js';
 import type { Tuning } from '../tuning.js';

@@ -3,8 +3,8 @@
  * a table, and ends the process where an index or a block is not what it wrote. Every byte of a table is
  * covered, the footer by having to agree with the rest. Others get a turn after each piece.
  */
-import { ByteReader, DecodeError } from '../../codec/cursor.js';
-import type { Disk, DiskFile } from '../../types/ports.js';
+import { ByteReader, DecodeError } from '../../codec/byte-buffer.js';
+import type { Disk, DiskFile } from '../../lib/environment.js';
 import { createFileDisk } from '../file-disk.js';
 import { StateDamage } from '../state-database.js';
 

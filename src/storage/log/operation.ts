@@ -2,9 +2,9 @@
  * What a frame holds: operations on the log, applied in order. The first frame of every segment is its
  * preamble, which repeats all that older segments said and a reader still needs, so that they can go.
  */
-import { type ByteReader, type ByteWriter, decodeWith } from '../../codec/cursor.js';
-import { encodeRun, readRun, readSnapshotMeta, writeSnapshotMeta } from '../../codec/run.js';
-import { unreachable } from '../../types/assert.js';
+import { type ByteReader, type ByteWriter, decodeWith } from '../../codec/byte-buffer.js';
+import { encodeRun, readRun, readSnapshotMeta, writeSnapshotMeta } from '../../codec/log-batch.js';
+import { unreachable } from '../../lib/assert.js';
 import {
   asClusterId,
   asIndex,
@@ -15,8 +15,8 @@ import {
   type MemberId,
   NO_TERM,
   type Term,
-} from '../../types/ids.js';
-import type { Run, SnapshotMeta } from '../../types/log.js';
+} from '../../model/ids.js';
+import type { Run, SnapshotMeta } from '../../model/raft-log.js';
 
 export const LOG_FORMAT_VERSION = 1;
 const TEXT_BYTES_MAX = 256;

@@ -2,10 +2,11 @@
  * Opens the log as the last process left it: reads the segments, cuts a torn tail, and hands the last one
  * over for writing. Damage is never cut: it ends in quarantine, with the files set aside and an empty log.
  */
-import { RollcallError } from '../../types/errors.js';
-import { asIndex, asMemberId, asTerm, type Index, NO_INDEX, NO_TERM } from '../../types/ids.js';
-import type { Configuration, HardState, Run } from '../../types/log.js';
-import type { Disk, Random } from '../../types/ports.js';
+
+import type { Disk, Random } from '../../lib/environment.js';
+import { RollcallError } from '../../model/errors.js';
+import { asIndex, asMemberId, asTerm, type Index, NO_INDEX, NO_TERM } from '../../model/ids.js';
+import type { Configuration, HardState, Run } from '../../model/raft-log.js';
 import {
   countField,
   readStoredJson,

@@ -5,11 +5,11 @@
  */
 
 import { crc32 } from 'node:zlib';
-import { ByteWriter } from '../../codec/cursor.js';
-import { assert } from '../../types/assert.js';
-import { asIndex, asMemberId, asTerm, type ClusterId, type MemberId } from '../../types/ids.js';
-import type { HardState } from '../../types/log.js';
-import type { Disk, DiskFile } from '../../types/ports.js';
+import { ByteWriter } from '../../codec/byte-buffer.js';
+import { assert } from '../../lib/assert.js';
+import type { Disk, DiskFile } from '../../lib/environment.js';
+import { asIndex, asMemberId, asTerm, type ClusterId, type MemberId } from '../../model/ids.js';
+import type { HardState } from '../../model/raft-log.js';
 import { type LogPosition, type Preamble, writeOperation } from './operation.js';
 
 /** Seals preambles, which bring the seed of all later frames. */

@@ -15,18 +15,18 @@ import {
   type sendUnaryData,
   status,
 } from '@grpc/grpc-js';
-import { closeClient, openClient } from '../../rpc/own-client.js';
+import type { HostPort } from '../../lib/net/address.js';
+import { afterSilence } from '../../lib/time/system-clock.js';
+import { type History, historyFrom } from '../../model/cluster-epoch.js';
+import { RollcallError } from '../../model/errors.js';
+import { asIndex, asTerm, type MemberId } from '../../model/ids.js';
+import { PEER_FRAME_BYTES_MAX, PEER_WINDOW_BYTES } from '../../model/limits.js';
+import type { PassedQuestion } from '../../model/peer-messages.js';
+import { closeClient, openClient } from '../../rpc/dedicated-channel.js';
 import { loadSchema } from '../../rpc/schema.js';
-import { afterSilence } from '../../time/system.js';
-import type { HostPort } from '../../types/address.js';
-import { RollcallError } from '../../types/errors.js';
-import { type History, historyFrom } from '../../types/history.js';
-import { asIndex, asTerm, type MemberId } from '../../types/ids.js';
-import { PEER_FRAME_BYTES_MAX, PEER_WINDOW_BYTES } from '../../types/limits.js';
-import type { PassedQuestion } from '../../types/peer.js';
 import { grpcTarget, resolveHostPort } from '../address.js';
 import { plain } from '../link/frame.js';
-import type { Prover } from '../proof/prover.js';
+import type { Prover } from '../peer-auth.js';
 import type { CheckpointChunk, CheckpointRequest } from '../transport.js';
 
 /** Which cluster is meant, and in which generation. */

@@ -5,7 +5,7 @@
  * travels as pieces, between which whole frames may pass.
  */
 import { crc32 } from 'node:zlib';
-import { PEER_CHUNK_BYTES, PEER_FRAME_BYTES_MAX, PEER_TEXT_BYTES_MAX } from '../../types/limits.js';
+import { PEER_CHUNK_BYTES, PEER_FRAME_BYTES_MAX, PEER_TEXT_BYTES_MAX } from '../../model/limits.js';
 
 const KINDS = [
   'hello',

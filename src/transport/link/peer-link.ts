@@ -4,14 +4,14 @@
  * nowhere. One loss gives at most one `peerDown`, and none once the link is up again.
  */
 import { connect, type Socket } from 'node:net';
-import { afterSilence } from '../../time/system.js';
-import type { HostPort } from '../../types/address.js';
-import type { MemberId } from '../../types/ids.js';
-import type { ConfiguredMember } from '../../types/log.js';
-import type { PeerHello, PeerMessage } from '../../types/peer.js';
-import type { Logger } from '../../types/ports.js';
+import type { Logger } from '../../lib/environment.js';
+import type { HostPort } from '../../lib/net/address.js';
+import { afterSilence } from '../../lib/time/system-clock.js';
+import type { MemberId } from '../../model/ids.js';
+import type { PeerHello, PeerMessage } from '../../model/peer-messages.js';
+import type { ConfiguredMember } from '../../model/raft-log.js';
 import { resolveHostPort } from '../address.js';
-import { type Introduction, type Prover, Refusal } from '../proof/prover.js';
+import { type Introduction, type Prover, Refusal } from '../peer-auth.js';
 import {
   addTraffic,
   helloProblem,
@@ -21,8 +21,8 @@ import {
   PROBE_SILENCE_MS,
   type Traffic,
 } from '../transport.js';
+import { Wire, type WireEnd } from './connection.js';
 import { PREFACE } from './frame.js';
-import { Wire, type WireEnd } from './wire.js';
 
 interface LinkHandler {
   /** The peer has said who it is; it may yet be refused. */

@@ -1,5 +1,5 @@
 /**
- * Goal: who registers without the SDK comes and goes as quietly as with it. The programs of docs/without-sdk.md speak TLS and show
+ * Goal: who registers without the SDK comes and goes as quietly as with it. The programs of docs/guides/without-sdk.md speak TLS and show
  * a token to members that ask for both, drain at SIGTERM, and leave by their own word; deploys of the Python server lose no request.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -27,7 +27,7 @@ import {
 import { freePorts } from '../../support/ports.js';
 import { Processes } from '../../support/processes.js';
 
-const BLOCKS = blocksOf('docs/without-sdk.md');
+const BLOCKS = blocksOf('docs/guides/without-sdk.md');
 const processes = new Processes();
 let certs: string;
 let cluster: TestCluster;

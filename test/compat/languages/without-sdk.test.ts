@@ -1,5 +1,5 @@
 /**
- * Goal: what docs/without-sdk.md says is so. Its programs are generated, built and run from the document,
+ * Goal: what docs/guides/without-sdk.md says is so. Its programs are generated, built and run from the document,
  * keep their place and their list when the leader is killed, and leave when they are killed themselves.
  */
 import { beforeAll, expect, onTestFinished, type TestContext, test } from 'vitest';
@@ -21,7 +21,7 @@ import {
 } from '../../support/languages.js';
 import { freePorts } from '../../support/ports.js';
 
-const BLOCKS = blocksOf('docs/without-sdk.md');
+const BLOCKS = blocksOf('docs/guides/without-sdk.md');
 const UP = (port: number) => `http://127.0.0.1:${port}`;
 
 beforeAll(compileGoLibraries, COMPILE_MS);

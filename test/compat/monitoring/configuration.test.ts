@@ -73,11 +73,11 @@ test('the grade of each alarm follows from its two answers', () => {
 });
 
 test('each alarm says its first step and leads to its own section of the runbook', () => {
-  const sections = read('docs/runbook.md').match(/^## Rollcall\w+$/gm);
+  const sections = read('docs/operations/runbook.md').match(/^## Rollcall\w+$/gm);
   expect(sections).toEqual(alarms.map(({ alert }) => `## ${alert}`));
   for (const { alert, annotations } of alarms) {
     expect(annotations.first_step).toMatch(/\w/);
-    expect(annotations.runbook).toBe(`docs/runbook.md#${alert!.toLowerCase()}`);
+    expect(annotations.runbook).toBe(`docs/operations/runbook.md#${alert!.toLowerCase()}`);
   }
 });
 

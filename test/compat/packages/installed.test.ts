@@ -172,7 +172,12 @@ test('each package knows the errors of the other', async () => {
 test('no link in a document of either package leads nowhere', async () => {
   const dead = ['rollcall', 'rollcall-client'].flatMap((name) => {
     const place = join(both, 'node_modules', name);
-    return ['README.md', 'docs/sdk.md', 'docs/balancing.md', 'docs/integrations.md']
+    return [
+      'README.md',
+      'docs/guides/sdk.md',
+      'docs/guides/balancing.md',
+      'docs/guides/integrations.md',
+    ]
       .map((document) => join(place, document))
       .filter((document) => existsSync(document))
       .flatMap((document) =>

@@ -1,5 +1,5 @@
 /**
- * Goal: what docs/packages.md says is so. The packed package is installed from the registry as any other, and its
+ * Goal: what docs/guides/packages.md says is so. The packed package is installed from the registry as any other, and its
  * programs are built and run in the projects that people have. Bundles run in a folder where nothing is beside them.
  */
 import { execFile } from 'node:child_process';
@@ -16,7 +16,7 @@ import { needs } from '../../support/needs.js';
 import { pack } from '../../support/packed.js';
 
 const run = promisify(execFile);
-const BLOCKS = blocksOf('docs/packages.md');
+const BLOCKS = blocksOf('docs/guides/packages.md');
 /** It comes with the test runner. */
 const VITE = fileURLToPath(new URL('../../../node_modules/vite/bin/vite.js', import.meta.url));
 const PACKAGES = [

@@ -1,6 +1,6 @@
 /**
  * Goal: proxies that know nothing but DNS lose no request while servers join, drain, leave and die, and members with them.
- * Method: HAProxy and Caddy by SRV records and nginx by addresses, as docs/dns.md sets them up, under 20 requests a second each.
+ * Method: HAProxy and Caddy by SRV records and nginx by addresses, as docs/guides/dns.md sets them up, under 20 requests a second each.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,6 +1,6 @@
 /**
  * Goal: callers behind nginx and HAProxy lose no request, whatever servers and members do. Method: both with the templates of
- * cluster/render and the settings of docs/render.md, 20 requests a second through each, and a server that is killed besides.
+ * cluster/render and the settings of docs/guides/templates.md, 20 requests a second through each, and a server that is killed besides.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -19,7 +19,7 @@ import { freePorts } from '../../support/ports.js';
 import { type Process, Processes } from '../../support/processes.js';
 
 const at = (path: string) => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
-const PAGE = readFileSync(at('docs/render.md'), 'utf8');
+const PAGE = readFileSync(at('docs/guides/templates.md'), 'utf8');
 const PACE_MS = 50;
 /** Some dozen requests through each. */
 const WHILE_MS = 2_000;

@@ -1,6 +1,6 @@
 /**
  * Goal: a version that is taken back has no users after 20 s, however they find their servers; and HAProxy keeps each of them at one
- * version. Method: the command, a real member, callers of six kinds, and HAProxy with the settings of docs/splits.md.
+ * version. Method: the command, a real member, callers of six kinds, and HAProxy with the settings of docs/guides/traffic-splitting.md.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -13,12 +13,12 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { askAt } from '../../support/doors/dns/ask.js';
-import { get as read, Talk } from '../../support/doors/zookeeper/talk.js';
 import { figure, until } from '../../support/drill.js';
 import { needs } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
 import { Processes } from '../../support/processes.js';
+import { askAt } from '../../support/protocols/dns/ask.js';
+import { get as read, Talk } from '../../support/protocols/zookeeper/talk.js';
 
 const GONE_MS_MAX = 20_000;
 const PLACES = { '127.0.0.1': '7', '127.0.0.2': '7', '127.0.0.8': '8' } as const;

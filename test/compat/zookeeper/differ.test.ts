@@ -4,9 +4,9 @@
  */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { CLIENTS } from '../../support/doors/zookeeper/jute/said.js';
 import { figure, progress, seed } from '../../support/drill.js';
 import { needs } from '../../support/needs.js';
+import { CLIENTS } from '../../support/protocols/zookeeper/jute/said.js';
 import { missingForJava } from '../../support/zookeeper/java.js';
 import { ALLOWED } from './differ/allowed.js';
 import { AVOIDED } from './differ/avoided.js';
@@ -70,7 +70,7 @@ describe('a real ZooKeeper and Rollcall', () => {
 });
 
 test('every difference that is allowed has its reason in the documentation', () => {
-  const text = readFileSync('docs/zookeeper.md', 'utf8');
+  const text = readFileSync('docs/compatibility/zookeeper.md', 'utf8');
   const rows = [...text.matchAll(/^\| `([^`]+)` \|/gm)].map(([, name]) => name);
   const names = [...ALLOWED, ...AVOIDED].map(({ name }) => name);
   expect(rows.sort()).toEqual(names.sort());

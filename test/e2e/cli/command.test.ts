@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { KNOWN_VERSION } from '../../../src/types/version.js';
+import { KNOWN_VERSION } from '../../../src/model/cluster-version.js';
 import { MAIN, TestCluster } from '../../support/cluster.js';
 import { mentioning } from '../../support/errors.js';
 import { freePorts } from '../../support/ports.js';

@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { fieldsOf } from '../../../src/catalog/split.js';
 import type { Registration } from '../../../src/client/index.js';
-import { fieldsOf } from '../../../src/roll/split.js';
 import { httpServer } from '../../support/cli/check/servers.js';
 import { withOneMember } from '../../support/one-member.js';
 

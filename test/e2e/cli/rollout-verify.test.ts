@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import { createProgram } from '../../../src/cli/program.js';
-import { alter, begin, conduct, known, to } from '../../../src/cli/rollout/act.js';
+import { alter, begin, conduct, known, to } from '../../../src/cli/rollout/apply-step.js';
 import { verifyWith } from '../../../src/cli/rollout/verify.js';
 import type { Client } from '../../../src/client/index.js';
+import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { systemTime } from '../../../src/time/system.js';
 import { mentioning } from '../../support/errors.js';
 
 const PLAN = { version: 'version=8', steps: [50, 100], everyMs: 1, requiresVerify: true };

@@ -1,7 +1,7 @@
 /** Goal: the UI, the CLI and the metrics of every member agree on which services are unhealthy. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import type { NowView, ServicesView } from '../../../src/types/views.js';
+import type { NowView, ServicesView } from '../../../src/model/ui-views.js';
 import { TestCluster } from '../../support/cluster.js';
 import { PATIENCE_MS } from '../../support/patience.js';
 import { Processes } from '../../support/processes.js';

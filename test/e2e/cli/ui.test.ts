@@ -2,7 +2,7 @@
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import type { ClusterView, NowView, ServiceView } from '../../../src/types/views.js';
+import type { ClusterView, NowView, ServiceView } from '../../../src/model/ui-views.js';
 import { TestCluster } from '../../support/cluster.js';
 import { mentioning } from '../../support/errors.js';
 import { PATIENCE_MS } from '../../support/patience.js';

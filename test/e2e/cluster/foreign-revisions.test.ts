@@ -18,7 +18,7 @@ import {
 } from 'vitest';
 import { codec, ERROR_TRAILER, HISTORY_HEADER, services } from '../../../src/rpc/definitions.js';
 import { errorFrom } from '../../../src/rpc/failure.js';
-import type { Method, Outgoing } from '../../../src/rpc/shapes.js';
+import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
 import { TestCluster } from '../../support/cluster.js';
 import {
   blocksOf,
@@ -217,13 +217,13 @@ async function arrive({ command, cwd, told }: Arriving): Promise<readonly string
 }
 
 test(
-  'the loop of docs/without-sdk.md follows the roll of each cluster',
+  'the loop of docs/guides/without-sdk.md follows the roll of each cluster',
   async (context) => {
     const python = findPython();
     needs(context, python === undefined ? 'not here: python3-grpc-tools' : undefined);
     const cwd = workFolder();
     onTestFinished(() => removeFolder(cwd));
-    const blocks = blocksOf('docs/without-sdk.md');
+    const blocks = blocksOf('docs/guides/without-sdk.md');
     must(commandOf(blocks, 'grpc_tools').replace('python3', python!), { cwd });
     write(cwd, 'subscribe.py', programOf(blocks, 'subscribe.py'));
     const command = ({ endpoints }: TestCluster) => [

@@ -8,10 +8,10 @@ import { type Client, type ClientOptions, connect } from '../../../src/client/in
 import type * as wire from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { TestCluster } from '../../support/cluster.js';
-import { create, Talk } from '../../support/doors/zookeeper/talk.js';
 import { errorWith } from '../../support/errors.js';
 import { stable } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
+import { create, Talk } from '../../support/protocols/zookeeper/talk.js';
 
 /** Several commands, one after the other. */
 const TIMEOUT_MS = 60_000;

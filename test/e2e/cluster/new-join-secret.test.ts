@@ -7,7 +7,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { whoAnswers } from '../../../src/transport/meeting.js';
+import { whoAnswers } from '../../../src/transport/bootstrap.js';
 import { TestCluster } from '../../support/cluster.js';
 import { figure, scaled, seconds, until } from '../../support/drill.js';
 import { mentioning } from '../../support/errors.js';

@@ -5,8 +5,8 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { accepts } from '../../../src/cli/commands/register/request.js';
 import { CAUSES } from '../../../src/cli/errors.js';
-import { accepts } from '../../../src/cli/register/request.js';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import {

@@ -11,9 +11,9 @@ import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { auth, create, Talk } from '../../support/doors/zookeeper/talk.js';
 import { AUDIENCE, TestIssuer } from '../../support/issuer.js';
 import { Processes } from '../../support/processes.js';
+import { auth, create, Talk } from '../../support/protocols/zookeeper/talk.js';
 import { placesOf } from '../../support/search.js';
 
 const JOIN_SECRET = 'join-secret-6f1c29d47be0a853';

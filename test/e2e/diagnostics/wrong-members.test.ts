@@ -5,7 +5,7 @@
 import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { KNOWN_VERSION } from '../../../src/types/version.js';
+import { KNOWN_VERSION } from '../../../src/model/cluster-version.js';
 import { nextBuild } from '../../support/changed-build.js';
 import { TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';

@@ -6,8 +6,8 @@
 import { spawn } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, type TestContext, test, vi } from 'vitest';
+import { fieldsOf } from '../../../src/catalog/split.js';
 import type { Client, Discovery, Instance, RunContext } from '../../../src/client/index.js';
-import { fieldsOf } from '../../../src/roll/split.js';
 import { connect } from '../../support/client.js';
 import { TestCluster } from '../../support/cluster.js';
 import {

@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { SESSION_TIMEOUT_MS_DEFAULT } from '../../../src/types/limits.js';
+import { SESSION_TIMEOUT_MS_DEFAULT } from '../../../src/model/limits.js';
 import { TestCluster } from '../../support/cluster.js';
 import { figure, progress, scaled, summary, until } from '../../support/drill.js';
 import { LiveRoll } from '../../support/live-roll.js';

@@ -15,7 +15,7 @@ import {
 import { needs } from '../../support/needs.js';
 import { serveSamples } from '../../support/ui/sample-server.js';
 
-const BUILT = fileURLToPath(new URL('../../../dist/page', import.meta.url));
+const BUILT = fileURLToPath(new URL('../../../dist/ui', import.meta.url));
 const SMALL_BYTES = 40_000;
 const LIST_BYTES = 300_000;
 

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import type { Page } from 'playwright-core';
 import { expect, test } from 'vitest';
-import { PAGE_FILE_BYTES_MAX } from '../../../src/types/limits.js';
+import { PAGE_FILE_BYTES_MAX } from '../../../src/model/limits.js';
 import { accessProblems } from '../../support/browser.js';
 import { pageRig } from '../../support/page-rig.js';
 

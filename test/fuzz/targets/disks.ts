@@ -3,7 +3,7 @@
  * the next start is whole, in quarantine, or refused with a reason, and holds nothing that was never stored.
  */
 
-import { ByteWriter } from '../../../src/codec/cursor.js';
+import { ByteWriter } from '../../../src/codec/byte-buffer.js';
 import { decodeOperations, writeOperation } from '../../../src/storage/log/operation.js';
 import { scanSegment } from '../../../src/storage/log/scan.js';
 import { SECTOR_BYTES, segmentName } from '../../../src/storage/log/segment.js';

@@ -1,7 +1,7 @@
 /** What anybody sends who reaches the DNS door. */
 import { decode, encode } from 'dns-packet';
-import { writeRefusal } from '../../../src/doors/dns/wire/message.js';
-import { readQuestion } from '../../../src/doors/dns/wire/question.js';
+import { writeRefusal } from '../../../src/protocols/dns/wire/message.js';
+import { readQuestion } from '../../../src/protocols/dns/wire/question.js';
 import type { Target } from '../target.js';
 
 const seeds = (['A', 'SRV', 'AXFR'] as const).map((type) =>

@@ -1,5 +1,6 @@
 /** Our own formats in memory: commands, rows, peer messages, frames. Read from peers, from disks and from clients. */
 import fc from 'fast-check';
+import { ByteReader, ByteWriter } from '../../../src/codec/byte-buffer.js';
 import {
   decodeBackupHead,
   decodeCheckpointMeta,
@@ -9,7 +10,12 @@ import {
   encodeRows,
 } from '../../../src/codec/checkpoint.js';
 import { decodeCommand, encodeBody, encodeCommand } from '../../../src/codec/command.js';
-import { ByteReader, ByteWriter } from '../../../src/codec/cursor.js';
+import {
+  decodeConfiguration,
+  decodeRun,
+  encodeConfiguration,
+  encodeRun,
+} from '../../../src/codec/log-batch.js';
 import { decodeOutcome, encodeOutcome } from '../../../src/codec/outcome.js';
 import {
   decodeHello,
@@ -19,21 +25,15 @@ import {
   encodeMessage,
 } from '../../../src/codec/peer.js';
 import { decodeRow, type StateRow } from '../../../src/codec/row.js';
-import {
-  decodeConfiguration,
-  decodeRun,
-  encodeConfiguration,
-  encodeRun,
-} from '../../../src/codec/run.js';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { asClusterId, asMemberId } from '../../../src/model/ids.js';
 import { encodeFrame, FrameReader, PREFACE } from '../../../src/transport/link/frame.js';
-import { firstHistory } from '../../../src/types/history.js';
-import { asClusterId, asMemberId } from '../../../src/types/ids.js';
 import { anyConfiguration, anyMessage, anyRun } from '../../support/codec/arbitraries.js';
 import { anyBody, anyOutcome } from '../../support/codec/command-arbitraries.js';
 import { anyPeerMessage, encodePeerMessages } from '../../support/codec/peer-arbitraries.js';
 import { anyRow, encodedRow } from '../../support/codec/row-arbitraries.js';
 import { metaAt } from '../../support/contract/state-database.js';
-import { entryBytes, versionOf } from '../../support/tree/driver.js';
+import { entryBytes, versionOf } from '../../support/state/driver.js';
 import { roundTrip, type Target } from '../target.js';
 
 /** The same in every run. */

@@ -1,5 +1,5 @@
 /** What is read of LevelDB's files before LevelDB reads them: with right checksums, since those stop all else. */
-import { DecodeError } from '../../../src/codec/cursor.js';
+import { DecodeError } from '../../../src/codec/byte-buffer.js';
 import { blocksIn, FOOTER_BYTES, Manifest, readFooter } from '../../../src/storage/level/verify.js';
 import { piece, tablesAdded, WHOLE } from '../../support/storage/level-support.js';
 import type { Target } from '../target.js';

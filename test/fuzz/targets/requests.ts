@@ -1,18 +1,18 @@
 /** What clients send: every message of the public API, and what the door makes of the requests among them. */
 
+import { ByteWriter } from '../../../src/codec/byte-buffer.js';
 import { decodeCommand, encodeCommand } from '../../../src/codec/command.js';
-import { ByteWriter } from '../../../src/codec/cursor.js';
-import { Malformed, tolerant } from '../../../src/doors/grpc/contained.js';
-import { streamed } from '../../../src/doors/grpc/stream.js';
 import type * as wire from '../../../src/gen/index.js';
 import type { Messages } from '../../../src/gen/index.js';
+import { KNOWN_VERSION } from '../../../src/model/cluster-version.js';
+import { RollcallError } from '../../../src/model/errors.js';
+import { asMemberId, asSessionId } from '../../../src/model/ids.js';
+import { Malformed, tolerant } from '../../../src/protocols/grpc/recovery-interceptor.js';
+import { streamed } from '../../../src/protocols/grpc/stream.js';
 import { codec, schema, services } from '../../../src/rpc/definitions.js';
+import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
 import { typesOf } from '../../../src/rpc/schema.js';
-import type { Method, Outgoing } from '../../../src/rpc/shapes.js';
 import type { Request } from '../../../src/server/service.js';
-import { RollcallError } from '../../../src/types/errors.js';
-import { asMemberId, asSessionId } from '../../../src/types/ids.js';
-import { KNOWN_VERSION } from '../../../src/types/version.js';
 import type { Target } from '../target.js';
 
 type Operation = Outgoing<wire.StreamOperation>;

@@ -5,9 +5,9 @@ import {
   decodeRoll,
   encodeRoll,
   type SavedRoll,
-} from '../../../src/client/discovery/saved-rolls.js';
-import { asRevision } from '../../../src/types/ids.js';
-import type { Instance } from '../../../src/types/instance.js';
+} from '../../../src/client/discovery/disk-cache.js';
+import { asRevision } from '../../../src/model/ids.js';
+import type { Instance } from '../../../src/model/instance.js';
 import { instance } from '../../support/instance.js';
 import { roundTrip, type Target } from '../target.js';
 

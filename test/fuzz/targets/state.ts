@@ -3,10 +3,10 @@
  * without a broken state; a door would have refused most of these (R25: apply is total).
  */
 import { decodeCommand } from '../../../src/codec/command.js';
-import { Tree } from '../../../src/tree/tree.js';
-import { asRevision, asTerm } from '../../../src/types/ids.js';
+import { asRevision, asTerm } from '../../../src/model/ids.js';
+import { Tree } from '../../../src/state/state-machine.js';
 import { anyBody } from '../../support/codec/command-arbitraries.js';
-import { entryBytes, START } from '../../support/tree/driver.js';
+import { entryBytes, START } from '../../support/state/driver.js';
 import type { Target } from '../target.js';
 import { samples } from './formats.js';
 

@@ -1,21 +1,21 @@
 /** What people and configurations write: paths, names, addresses, durations, the configuration file. */
 
 import { parseSettingsFile } from '../../../src/cli/member/config/file.js';
-import { splitAddress } from '../../../src/cli/member/config/founders.js';
+import { splitAddress } from '../../../src/cli/member/config/initial-members.js';
 import { parseSettings } from '../../../src/cli/member/config/settings.js';
 import { decodeInstance } from '../../../src/codec/instance.js';
 import { decodeSettings, encodeSettings } from '../../../src/codec/settings.js';
-import { identitiesOf, memberUri } from '../../../src/trust/identity.js';
-import { isInRange, parseHostPort, parseIp, parseIpRange } from '../../../src/types/address.js';
-import { parseDuration } from '../../../src/types/duration.js';
+import { parseSize } from '../../../src/format/units.js';
+import { parseDuration } from '../../../src/lib/duration.js';
+import { isInRange, parseHostPort, parseIp, parseIpRange } from '../../../src/lib/net/address.js';
 import {
   comparePaths,
   isWithin,
   nameOf,
   parentPath,
   pathProblem,
-} from '../../../src/types/path.js';
-import { parseSize } from '../../../src/words/sizes.js';
+} from '../../../src/model/path.js';
+import { identitiesOf, memberUri } from '../../../src/security/tls/uri-identity.js';
 import { roundTrip, type Target } from '../target.js';
 
 const encoder = new TextEncoder();

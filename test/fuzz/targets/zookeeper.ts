@@ -1,10 +1,10 @@
 /** What clients of the ZooKeeper door send: how the bytes are cut into frames, and what the frames say. */
 
-import { Frames } from '../../../src/doors/zookeeper/jute/framing.js';
-import type { Asked } from '../../../src/doors/zookeeper/jute/messages.js';
-import { decodeConnect, decodeRequest } from '../../../src/doors/zookeeper/jute/requests.js';
-import { CLIENTS, readSaid, requestsSaid } from '../../support/doors/zookeeper/jute/said.js';
+import { Frames } from '../../../src/protocols/zookeeper/jute/framing.js';
+import type { Asked } from '../../../src/protocols/zookeeper/jute/messages.js';
+import { decodeConnect, decodeRequest } from '../../../src/protocols/zookeeper/jute/requests.js';
 import { connectBytes, frame, requestBytes } from '../../support/jute.js';
+import { CLIENTS, readSaid, requestsSaid } from '../../support/protocols/zookeeper/jute/said.js';
 import { roundTrip, type Target } from '../target.js';
 
 const BYTES_MAX = 512;

@@ -1,7 +1,7 @@
 /** Goal: an operator whose rollout gets no reports learns that the callers lack `report`. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createProgram } from '../../../src/cli/program.js';
-import { begin } from '../../../src/cli/rollout/act.js';
+import { begin } from '../../../src/cli/rollout/apply-step.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { mentioning } from '../../support/errors.js';
 

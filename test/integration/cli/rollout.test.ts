@@ -1,15 +1,15 @@
 /** Goal: a version that fails is taken back within seconds, by whoever leads the rollout, and what people do to one holds for all. */
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
+import { splitOf } from '../../../src/catalog/split.js';
 import { describeLeaderless } from '../../../src/cli/commands/rollout.js';
 import { createProgram } from '../../../src/cli/program.js';
-import { alter, back, begin, conduct, to } from '../../../src/cli/rollout/act.js';
+import { alter, back, begin, conduct, to } from '../../../src/cli/rollout/apply-step.js';
 import { changeSplit, readServed, shareOf } from '../../../src/cli/settings.js';
 import type { Client, Discovery } from '../../../src/client/index.js';
 import { SPLIT } from '../../../src/codec/balancing-fields.js';
-import { splitOf } from '../../../src/roll/split.js';
+import { systemTime } from '../../../src/lib/time/system-clock.js';
+import type { Rollout } from '../../../src/model/rollout.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { systemTime } from '../../../src/time/system.js';
-import type { Rollout } from '../../../src/types/rollout.js';
 import { redact } from '../../support/redact.js';
 
 let cluster: TestCluster;

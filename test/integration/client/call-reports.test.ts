@@ -1,7 +1,7 @@
 /** Goal: whoever asks any member learns how all calls went, counted exactly, though each caller tells only one. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { fieldsOf } from '../../../src/catalog/split.js';
 import { type Calls, type Client, connect } from '../../../src/client/index.js';
-import { fieldsOf } from '../../../src/roll/split.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 
 let cluster: TestCluster;

@@ -1,4 +1,4 @@
-/** Goal: what docs/locks.md says of barriers and counters. */
+/** Goal: what docs/guides/locks.md says of barriers and counters. */
 import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
 

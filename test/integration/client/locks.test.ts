@@ -4,8 +4,8 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { systemEntropy } from '../../../src/client/core/random.js';
 import { type Client, connect, type HeldLock, type Session } from '../../../src/client/index.js';
 import { createLock, join } from '../../../src/client/recipes/lock.js';
+import { RollcallError } from '../../../src/model/errors.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { RollcallError } from '../../../src/types/errors.js';
 import { hostOf, lineOf, SHORT_MS, untilInLine } from '../../support/client/recipes-setup.js';
 import { errorWith } from '../../support/errors.js';
 import { LinkProxy } from '../../support/proxy.js';

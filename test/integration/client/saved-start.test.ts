@@ -1,7 +1,7 @@
 /** A client with saved lists, from the outside: what it leaves on disk, and how the next one starts. */
 import { readdirSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { RollFiles } from '../../../src/client/discovery/saved-rolls.js';
+import { RollFiles } from '../../../src/client/discovery/disk-cache.js';
 import { type ClientOptions, connect } from '../../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { newFolder, SUBJECT } from '../../support/client/saved-setup.js';

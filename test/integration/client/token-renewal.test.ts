@@ -9,8 +9,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import type { Client, Session } from '../../../src/client/types.js';
-import { eventually, Harness } from '../../support/doors/grpc/harness.js';
 import { AUDIENCE, TestIssuer } from '../../support/issuer.js';
+import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
 
 /** What members allow for clocks that differ. */
 const LEEWAY_S = 30;

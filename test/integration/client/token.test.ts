@@ -7,9 +7,9 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { accessCalls } from '../../../src/client/admin/admin.js';
 import { connect } from '../../../src/client/index.js';
 import type { Client } from '../../../src/client/types.js';
-import { eventually, Harness } from '../../support/doors/grpc/harness.js';
 import { mentioning } from '../../support/errors.js';
 import { PATIENCE_MS } from '../../support/patience.js';
+import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
 let admin: Client;

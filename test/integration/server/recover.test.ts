@@ -17,13 +17,13 @@ import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type MemberConfig, startMember } from '../../../src/server/main.js';
-import { recoverCluster } from '../../../src/server/recover/recover.js';
+import { recoverCluster } from '../../../src/server/disaster-recovery/recover.js';
 import {
   type Holding,
   nextGeneration,
   rankHoldings,
-} from '../../../src/server/recover/survivor.js';
+} from '../../../src/server/disaster-recovery/survivor.js';
+import { type MemberConfig, startMember } from '../../../src/server/main.js';
 import { readState } from '../../../src/server/replica/recovery.js';
 import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
 import { openStorage } from '../../../src/storage/open.js';

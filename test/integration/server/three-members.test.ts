@@ -7,9 +7,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { encodeBody } from '../../../src/codec/command.js';
+import type { Logger } from '../../../src/lib/environment.js';
 import { type RunningMember, startMember } from '../../../src/server/main.js';
 import type { Delivery } from '../../../src/server/service.js';
-import type { Logger } from '../../../src/types/ports.js';
 import { freePorts } from '../../support/ports.js';
 
 const SILENT: Logger = { debug() {}, info() {}, warn() {}, error() {} };

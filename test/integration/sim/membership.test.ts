@@ -3,7 +3,7 @@
  * three voters in the end. Method: whole members in virtual time, whose disks are lost one after the other.
  */
 import { describe, expect, test } from 'vitest';
-import type { MembershipAnswer, MembershipRequest } from '../../../src/types/membership.js';
+import type { MembershipAnswer, MembershipRequest } from '../../../src/model/membership.js';
 import { DamagedCluster } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
 

@@ -1,7 +1,7 @@
 /** Both transports sit the same exam, and the one of real members sits it again where they prove themselves. */
 
 import { CALM_POLICY, MemoryNetwork } from '../../../src/transport/memory-network.js';
-import type { Prover } from '../../../src/transport/proof/prover.js';
+import type { Prover } from '../../../src/transport/peer-auth.js';
 import {
   createSocketTransport,
   type SocketTransport,

@@ -5,12 +5,12 @@
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect } from 'node:http2';
 import { expect, it, onTestFinished } from 'vitest';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { PEER_CONNECTIONS_MAX } from '../../../src/model/limits.js';
 import {
   createSocketTransport,
   type SocketTransport,
 } from '../../../src/transport/socket-transport.js';
-import { firstHistory } from '../../../src/types/history.js';
-import { PEER_CONNECTIONS_MAX } from '../../../src/types/limits.js';
 import { CLUSTER, forward, memberId, Recorder, until } from '../../support/contract/transport.js';
 import { silentLogger } from '../../support/transport/support.js';
 

@@ -4,6 +4,10 @@
  */
 import { connect, createServer, type Socket } from 'node:net';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { asIndex, asTerm } from '../../../src/model/ids.js';
+import { PEER_TEXT_BYTES_MAX } from '../../../src/model/limits.js';
+import { RefusalLog } from '../../../src/security/log-throttle.js';
 import { encodeEnd } from '../../../src/transport/link/frame.js';
 import {
   acceptTls,
@@ -11,12 +15,8 @@ import {
   encodeIntroduction,
   NONCE_BYTES,
   Prover,
-} from '../../../src/transport/proof/prover.js';
+} from '../../../src/transport/peer-auth.js';
 import { isOutdated } from '../../../src/transport/transport.js';
-import { RefusalLog } from '../../../src/trust/refusal-log.js';
-import { firstHistory } from '../../../src/types/history.js';
-import { asIndex, asTerm } from '../../../src/types/ids.js';
-import { PEER_TEXT_BYTES_MAX } from '../../../src/types/limits.js';
 import { CLUSTER, memberId, until } from '../../support/contract/transport.js';
 import { PATIENCE_MS } from '../../support/patience.js';
 import { LinkProxy } from '../../support/proxy.js';

@@ -5,17 +5,17 @@
 import { connect, createServer } from 'node:net';
 import fc from 'fast-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { PEER_CONNECTIONS_MAX } from '../../../src/model/limits.js';
+import { isAnswering, whoAnswers } from '../../../src/transport/bootstrap.js';
 import { askOnce, PEER_SERVICE } from '../../../src/transport/grpc/service.js';
 import { encodeFrame, PREFACE } from '../../../src/transport/link/frame.js';
-import { isAnswering, whoAnswers } from '../../../src/transport/meeting.js';
 import {
   encodeIntroduction,
   isProof,
   type Prover,
   proofOf,
-} from '../../../src/transport/proof/prover.js';
-import { firstHistory } from '../../../src/types/history.js';
-import { PEER_CONNECTIONS_MAX } from '../../../src/types/limits.js';
+} from '../../../src/transport/peer-auth.js';
 import { createAuthority } from '../../support/certificates.js';
 import { CLUSTER, forward, memberId, until } from '../../support/contract/transport.js';
 import { mintClientOf } from '../../support/credentials.js';

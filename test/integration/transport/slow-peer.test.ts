@@ -5,9 +5,9 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { PEER_CHUNK_BYTES, PEER_WINDOW_BYTES } from '../../../src/model/limits.js';
 import { createSocketTransport } from '../../../src/transport/socket-transport.js';
-import { firstHistory } from '../../../src/types/history.js';
-import { PEER_CHUNK_BYTES, PEER_WINDOW_BYTES } from '../../../src/types/limits.js';
 import {
   CLUSTER,
   forward,

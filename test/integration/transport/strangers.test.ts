@@ -7,16 +7,16 @@ import { type ServiceError, status } from '@grpc/grpc-js';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { PEER_PROTOCOL_VERSION } from '../../../src/codec/peer.js';
+import { parseHostPort } from '../../../src/lib/net/address.js';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { asClusterId } from '../../../src/model/ids.js';
+import type { PeerHello } from '../../../src/model/peer-messages.js';
 import { dialPeer, PEER_SERVICE } from '../../../src/transport/grpc/service.js';
 import type { EndWord } from '../../../src/transport/link/frame.js';
 import {
   createSocketTransport,
   type SocketTransport,
 } from '../../../src/transport/socket-transport.js';
-import { parseHostPort } from '../../../src/types/address.js';
-import { firstHistory } from '../../../src/types/history.js';
-import { asClusterId } from '../../../src/types/ids.js';
-import type { PeerHello } from '../../../src/types/peer.js';
 import { CLUSTER, forward, memberId, Recorder, until } from '../../support/contract/transport.js';
 import { helloFrame, messageFrames, RawLink } from '../../support/raw-link.js';
 import { silentLogger } from '../../support/transport/support.js';

@@ -4,11 +4,11 @@
  * address is that member, whatever others say: a pause of its process let them in.
  */
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
 import {
   createSocketTransport,
   type SocketTransport,
 } from '../../../src/transport/socket-transport.js';
-import { firstHistory } from '../../../src/types/history.js';
 import { CLUSTER, forward, memberId, Recorder, until } from '../../support/contract/transport.js';
 import { mentioning } from '../../support/errors.js';
 import { helloFrame, messageFrames, RawLink } from '../../support/raw-link.js';

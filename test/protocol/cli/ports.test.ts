@@ -1,7 +1,11 @@
 /** Goal: a listener is noticed, its absence too. Method: loopback sockets on ports the system picks. */
 import { createServer, type Server } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
-import { accepts, findFreePort, untilAccepting } from '../../../src/cli/register/request.js';
+import {
+  accepts,
+  findFreePort,
+  untilAccepting,
+} from '../../../src/cli/commands/register/request.js';
 
 const HOST = '127.0.0.1';
 let server: Server | undefined;

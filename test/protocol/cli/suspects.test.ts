@@ -1,12 +1,12 @@
 /** The commands that show, use and end suspects, against one member whose clock the test advances. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { ClusterSource } from '../../../src/cli/mirror/cluster-source.js';
+import { ClusterSource } from '../../../src/cli/commands/mirror/cluster-source.js';
 import { createProgram } from '../../../src/cli/program.js';
-import { begin } from '../../../src/cli/rollout/act.js';
+import { begin } from '../../../src/cli/rollout/apply-step.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { connect } from '../../support/client.js';
-import { Harness } from '../../support/doors/grpc/harness.js';
 import { mentioning } from '../../support/errors.js';
+import { Harness } from '../../support/protocols/grpc/harness.js';
 
 const { Catalog } = services;
 const service = 'web';

@@ -1,13 +1,13 @@
 /** Under `enforce`, the Consul and Eureka APIs reveal and change nothing without a permission. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { agentRoutes } from '../../../src/doors/consul/agent.js';
-import { CATALOG_ROUTES } from '../../../src/doors/consul/catalog.js';
-import { Reach } from '../../../src/doors/consul/reach.js';
-import { openConsulDoor } from '../../../src/doors/consul/server.js';
-import { EUREKA, openEurekaDoor } from '../../../src/doors/eureka/server.js';
+import { agentRoutes } from '../../../src/protocols/consul/agent.js';
+import { CATALOG_ROUTES } from '../../../src/protocols/consul/catalog.js';
+import { Reach } from '../../../src/protocols/consul/check-allowlist.js';
+import { openConsulDoor } from '../../../src/protocols/consul/server.js';
+import { EUREKA, openEurekaDoor } from '../../../src/protocols/eureka/server.js';
 import { connect } from '../../support/client.js';
-import { Harness } from '../../support/doors/grpc/harness.js';
-import { sendRaw } from '../../support/doors/http/raw-request.js';
+import { Harness } from '../../support/protocols/grpc/harness.js';
+import { sendRaw } from '../../support/protocols/http/raw-request.js';
 
 const ROUTES = [...agentRoutes(new Reach(undefined)), ...CATALOG_ROUTES, ...EUREKA.routes];
 const PUBLIC = ['/v1/catalog/datacenters', '/v1/status/leader'];

@@ -1,7 +1,7 @@
 /** Goal: programs that register at Consul's agent are on the roll for as long as they say that they live. Method: their recorded requests. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { ConsulHarness } from '../../support/doors/consul/asking.js';
 import { mentioning } from '../../support/errors.js';
+import { ConsulHarness } from '../../support/protocols/consul/asking.js';
 
 /** Members keep servers that fall silent together with others: only the one that a test is about may. */
 const LASTING = '600s';

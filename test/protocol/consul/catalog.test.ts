@@ -4,8 +4,8 @@ import { get } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../support/client.js';
-import { ConsulHarness, type Said } from '../../support/doors/consul/asking.js';
 import { mentioning } from '../../support/errors.js';
+import { ConsulHarness, type Said } from '../../support/protocols/consul/asking.js';
 
 let consul: ConsulHarness;
 beforeAll(async () => {

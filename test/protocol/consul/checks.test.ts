@@ -1,10 +1,10 @@
 /** Goal: members look after servers that leave it to Consul's agent, where an operator lets them, and nobody turns that against others. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { Reach } from '../../../src/doors/consul/reach.js';
+import { Reach } from '../../../src/protocols/consul/check-allowlist.js';
 import { connect } from '../../support/client.js';
-import { ConsulHarness } from '../../support/doors/consul/asking.js';
-import { checkStatus, runChecksUntil, serve } from '../../support/doors/consul/checks.js';
 import { mentioning } from '../../support/errors.js';
+import { ConsulHarness } from '../../support/protocols/consul/asking.js';
+import { checkStatus, runChecksUntil, serve } from '../../support/protocols/consul/checks.js';
 
 let consul: ConsulHarness;
 beforeAll(async () => {

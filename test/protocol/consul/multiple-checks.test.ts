@@ -1,8 +1,8 @@
 /** An instance with several checks is passing only while all of them pass. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { ConsulHarness } from '../../support/doors/consul/asking.js';
-import { checkStatus, runChecksUntil, serve } from '../../support/doors/consul/checks.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
+import { ConsulHarness } from '../../support/protocols/consul/asking.js';
+import { checkStatus, runChecksUntil, serve } from '../../support/protocols/consul/checks.js';
 
 const time = new FastForwardClock();
 let consul: ConsulHarness;

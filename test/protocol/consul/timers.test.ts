@@ -1,7 +1,7 @@
 /** TTL checks and blocking queries, in virtual time. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { ConsulHarness } from '../../support/doors/consul/asking.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
+import { ConsulHarness } from '../../support/protocols/consul/asking.js';
 
 async function start() {
   const time = new FastForwardClock();

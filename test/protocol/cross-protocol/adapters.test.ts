@@ -1,14 +1,14 @@
 /** Routing and reserved tags in the Consul, Eureka, DNS, REST and Prometheus adapters. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { openConsulDoor } from '../../../src/doors/consul/server.js';
-import { openDnsDoor } from '../../../src/doors/dns/server.js';
-import { openEurekaDoor } from '../../../src/doors/eureka/server.js';
-import { openHttpDoor } from '../../../src/doors/http/server.js';
-import { fieldsOf } from '../../../src/roll/split.js';
+import { fieldsOf } from '../../../src/catalog/split.js';
+import { openConsulDoor } from '../../../src/protocols/consul/server.js';
+import { openDnsDoor } from '../../../src/protocols/dns/server.js';
+import { openEurekaDoor } from '../../../src/protocols/eureka/server.js';
+import { openHttpDoor } from '../../../src/protocols/http/server.js';
 import { connect } from '../../support/client.js';
-import { askAt, untilServing } from '../../support/doors/dns/ask.js';
-import { Harness } from '../../support/doors/grpc/harness.js';
 import { errorWith, mentioning } from '../../support/errors.js';
+import { askAt, untilServing } from '../../support/protocols/dns/ask.js';
+import { Harness } from '../../support/protocols/grpc/harness.js';
 
 const [CONSUL, EUREKA, REST, DNS] = [1, 2, 3, 4];
 

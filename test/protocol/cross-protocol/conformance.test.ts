@@ -6,18 +6,18 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { toFile } from '../../../src/backup/read.js';
+import { toFile } from '../../../src/backup/backup-file.js';
+import { fieldsOf } from '../../../src/catalog/split.js';
 import { createProgram } from '../../../src/cli/program.js';
 import { SUSPECT_TIMEOUT } from '../../../src/codec/balancing-fields.js';
-import { openConsulDoor } from '../../../src/doors/consul/server.js';
-import { openDnsDoor } from '../../../src/doors/dns/server.js';
-import { openEurekaDoor } from '../../../src/doors/eureka/server.js';
-import { openGrpcDoor } from '../../../src/doors/grpc/server.js';
-import { openHttpDoor } from '../../../src/doors/http/server.js';
-import { openZooKeeperDoor } from '../../../src/doors/zookeeper/server.js';
-import { fieldsOf } from '../../../src/roll/split.js';
+import { openConsulDoor } from '../../../src/protocols/consul/server.js';
+import { openDnsDoor } from '../../../src/protocols/dns/server.js';
+import { openEurekaDoor } from '../../../src/protocols/eureka/server.js';
+import { openGrpcDoor } from '../../../src/protocols/grpc/server.js';
+import { openHttpDoor } from '../../../src/protocols/http/server.js';
+import { openZooKeeperDoor } from '../../../src/protocols/zookeeper/server.js';
+import { restoreBackup } from '../../../src/server/disaster-recovery/restore.js';
 import { startMember } from '../../../src/server/main.js';
-import { restoreBackup } from '../../../src/server/recover/restore.js';
 import { connect } from '../../support/client.js';
 import {
   type Endpoint,
@@ -27,10 +27,10 @@ import {
   type View,
 } from '../../support/conformance/readers.js';
 import { SITUATIONS, type Situation } from '../../support/conformance/situations.js';
-import { SILENT } from '../../support/doors/grpc/harness.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
 import { PATIENCE_MS } from '../../support/patience.js';
 import { freePorts } from '../../support/ports.js';
+import { SILENT } from '../../support/protocols/grpc/harness.js';
 
 const ADAPTERS = {
   grpc: openGrpcDoor,

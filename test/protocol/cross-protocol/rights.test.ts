@@ -1,20 +1,20 @@
 /**
  * Everybody tries everything, through both doors of a member that enforces its rules.
  *
- * Goal: what docs/access.md says of roles and grants is so, cell by cell (`rights/table.ts`).
+ * Goal: what docs/operations/access-control.md says of roles and grants is so, cell by cell (`rights/table.ts`).
  * Method: one member, a token and a ZooKeeper user for each grant, and one attempt of each kind by each of them.
  */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
-import { NO_AUTH } from '../../../src/doors/zookeeper/jute/codes.js';
+import { isRollcallError } from '../../../src/model/errors.js';
+import { NO_AUTH } from '../../../src/protocols/zookeeper/jute/codes.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { isRollcallError } from '../../../src/types/errors.js';
-import { BY_SDK } from '../../support/doors/rights/operations.js';
-import { EXPECTED, GRANTS, type Grant } from '../../support/doors/rights/table.js';
-import { BY_ZOOKEEPER } from '../../support/doors/rights/zookeeper.js';
-import { auth, Talk } from '../../support/doors/zookeeper/talk.js';
 import { PATIENCE_MS } from '../../support/patience.js';
+import { BY_SDK } from '../../support/protocols/permissions/operations.js';
+import { EXPECTED, GRANTS, type Grant } from '../../support/protocols/permissions/table.js';
+import { BY_ZOOKEEPER } from '../../support/protocols/permissions/zookeeper.js';
+import { auth, Talk } from '../../support/protocols/zookeeper/talk.js';
 
 const BUILT_IN: readonly Grant[] = ['admin', 'operator', 'service', 'caller'];
 const AT = { address: '10.0.0.1', port: 80 };

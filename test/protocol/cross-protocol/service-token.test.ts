@@ -2,15 +2,15 @@
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
-import { openConsulDoor } from '../../../src/doors/consul/server.js';
-import { openEurekaDoor } from '../../../src/doors/eureka/server.js';
-import { openHttpDoor } from '../../../src/doors/http/server.js';
-import { NO_AUTH, OK } from '../../../src/doors/zookeeper/jute/codes.js';
-import { openZooKeeperDoor } from '../../../src/doors/zookeeper/server.js';
+import { openConsulDoor } from '../../../src/protocols/consul/server.js';
+import { openEurekaDoor } from '../../../src/protocols/eureka/server.js';
+import { openHttpDoor } from '../../../src/protocols/http/server.js';
+import { NO_AUTH, OK } from '../../../src/protocols/zookeeper/jute/codes.js';
+import { openZooKeeperDoor } from '../../../src/protocols/zookeeper/server.js';
 import { connect } from '../../support/client.js';
-import { Harness } from '../../support/doors/grpc/harness.js';
-import { auth, create, get, Talk } from '../../support/doors/zookeeper/talk.js';
 import { errorWith } from '../../support/errors.js';
+import { Harness } from '../../support/protocols/grpc/harness.js';
+import { auth, create, get, Talk } from '../../support/protocols/zookeeper/talk.js';
 
 const AT = { address: '10.0.0.1', port: 80 };
 const EPHEMERAL = 1;

@@ -3,15 +3,16 @@
  * one member with all doors.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { openConsulDoor } from '../../../src/doors/consul/server.js';
-import { openDnsDoor } from '../../../src/doors/dns/server.js';
-import { openEurekaDoor } from '../../../src/doors/eureka/server.js';
-import { openHttpDoor } from '../../../src/doors/http/server.js';
-import { openZooKeeperDoor } from '../../../src/doors/zookeeper/server.js';
-import { fieldsOf, isInShare } from '../../../src/roll/split.js';
+import { fieldsOf, isInShare } from '../../../src/catalog/split.js';
+import { openConsulDoor } from '../../../src/protocols/consul/server.js';
+import { openDnsDoor } from '../../../src/protocols/dns/server.js';
+import { openEurekaDoor } from '../../../src/protocols/eureka/server.js';
+import { openHttpDoor } from '../../../src/protocols/http/server.js';
+import { openZooKeeperDoor } from '../../../src/protocols/zookeeper/server.js';
 import { connect } from '../../support/client.js';
-import { askAt } from '../../support/doors/dns/ask.js';
-import { Harness } from '../../support/doors/grpc/harness.js';
+import { until } from '../../support/drill.js';
+import { askAt } from '../../support/protocols/dns/ask.js';
+import { Harness } from '../../support/protocols/grpc/harness.js';
 import {
   addWatch,
   create,
@@ -21,8 +22,7 @@ import {
   set,
   setWatches,
   Talk,
-} from '../../support/doors/zookeeper/talk.js';
-import { until } from '../../support/drill.js';
+} from '../../support/protocols/zookeeper/talk.js';
 
 let harness: Harness;
 let roll: ReturnType<typeof connect>;

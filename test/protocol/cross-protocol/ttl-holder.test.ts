@@ -3,8 +3,8 @@ import { describe, expect, test } from 'vitest';
 import { stateNumber } from '../../../src/rpc/convert.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { connect } from '../../support/client.js';
-import { type Listeners, send, startMembers } from '../../support/doors/all-protocols.js';
-import { type CallFailure, callOn } from '../../support/doors/grpc/harness.js';
+import { type Listeners, send, startMembers } from '../../support/protocols/all-protocols.js';
+import { type CallFailure, callOn } from '../../support/protocols/grpc/harness.js';
 
 const { Catalog } = services;
 const service = 'web';

@@ -1,9 +1,9 @@
 /** Goal: whoever may not read a service learns nothing of it by its name, and a network that was given the role goes on. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { openDnsDoor } from '../../../src/doors/dns/server.js';
+import { openDnsDoor } from '../../../src/protocols/dns/server.js';
 import { connect } from '../../support/client.js';
-import { askAt, untilServing } from '../../support/doors/dns/ask.js';
-import { Harness } from '../../support/doors/grpc/harness.js';
+import { askAt, untilServing } from '../../support/protocols/dns/ask.js';
+import { Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
 let roll: ReturnType<typeof connect>;

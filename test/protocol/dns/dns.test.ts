@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import { connect as dial } from 'node:net';
 import { type Answer, type Packet, type RecordType, streamDecode, streamEncode } from 'dns-packet';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { openDnsDoor } from '../../../src/doors/dns/server.js';
+import { openDnsDoor } from '../../../src/protocols/dns/server.js';
 import { connect } from '../../support/client.js';
-import { askAt, question, untilServing } from '../../support/doors/dns/ask.js';
-import { Harness } from '../../support/doors/grpc/harness.js';
+import { askAt, question, untilServing } from '../../support/protocols/dns/ask.js';
+import { Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
 let roll: ReturnType<typeof connect>;

@@ -3,10 +3,10 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { decode, encode, type OptAnswer } from 'dns-packet';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { openDnsDoor } from '../../../src/doors/dns/server.js';
+import { openDnsDoor } from '../../../src/protocols/dns/server.js';
 import { services } from '../../../src/rpc/definitions.js';
-import { question, untilServing } from '../../support/doors/dns/ask.js';
-import { Harness } from '../../support/doors/grpc/harness.js';
+import { question, untilServing } from '../../support/protocols/dns/ask.js';
+import { Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
 beforeAll(async () => {

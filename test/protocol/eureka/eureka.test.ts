@@ -1,10 +1,10 @@
 /** Goal: clients of Eureka register, renew and follow the roll as they are. Method: their recorded requests to a real member. */
 import { SaxesParser } from 'saxes';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { openEurekaDoor } from '../../../src/doors/eureka/server.js';
+import { openEurekaDoor } from '../../../src/protocols/eureka/server.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { connect } from '../../support/client.js';
-import { Harness } from '../../support/doors/grpc/harness.js';
+import { Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
 let base: string;

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { openEurekaDoor } from '../../../src/doors/eureka/server.js';
-import { Harness } from '../../support/doors/grpc/harness.js';
+import { openEurekaDoor } from '../../../src/protocols/eureka/server.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
+import { Harness } from '../../support/protocols/grpc/harness.js';
 
 const headers = { accept: 'application/json', 'content-type': 'application/json' };
 

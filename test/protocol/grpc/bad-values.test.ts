@@ -6,8 +6,8 @@
 import { status } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
 import { services } from '../../../src/rpc/definitions.js';
-import { expectAnswers, useThrower } from '../../support/doors/grpc/thrower.js';
 import { bytesField as field, numberField as number, varint } from '../../support/protobuf.js';
+import { expectAnswers, useThrower } from '../../support/protocols/grpc/thrower.js';
 
 const { Tree, Catalog, Sessions } = services;
 const thrower = useThrower();

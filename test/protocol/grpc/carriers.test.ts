@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { OperationResponse, StreamOperation } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
-import type { Method, Outgoing } from '../../../src/rpc/shapes.js';
-import { type CallFailure, Harness } from '../../support/doors/grpc/harness.js';
+import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
+import { type CallFailure, Harness } from '../../support/protocols/grpc/harness.js';
 
 const { Tree, Catalog } = services;
 const elsewhere = `${2 ** 40}.0`;

@@ -2,7 +2,7 @@
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { services } from '../../../src/rpc/definitions.js';
-import { Harness } from '../../support/doors/grpc/harness.js';
+import { Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
 beforeAll(async () => {

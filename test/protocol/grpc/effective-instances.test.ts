@@ -1,12 +1,12 @@
 /** Subscribe, Instances and server-sent events return the effective instances of a service. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { fieldsOf } from '../../../src/catalog/split.js';
 import { suspectData } from '../../../src/codec/instance.js';
 import { ChangeType, type SubscribeRequest } from '../../../src/gen/index.js';
-import { fieldsOf } from '../../../src/roll/split.js';
 import { services } from '../../../src/rpc/definitions.js';
-import type { Outgoing } from '../../../src/rpc/shapes.js';
-import { HttpHarness } from '../../support/doors/http/asking.js';
+import type { Outgoing } from '../../../src/rpc/message-types.js';
 import { instanceNode } from '../../support/instance.js';
+import { HttpHarness } from '../../support/protocols/http/asking.js';
 
 const { Catalog, Tree } = services;
 let http: HttpHarness;

@@ -7,8 +7,8 @@ import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { tokenText } from '../../../src/codec/token.js';
 import { services } from '../../../src/rpc/definitions.js';
-import type { Method } from '../../../src/rpc/shapes.js';
-import { eventually, Harness } from '../../support/doors/grpc/harness.js';
+import type { Method } from '../../../src/rpc/message-types.js';
+import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
 
 /** Of the same length, and no others begin so. */
 const THERE = 'vault';

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { StreamItem } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { connect } from '../../support/client.js';
-import { eventually, Harness } from '../../support/doors/grpc/harness.js';
+import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
 beforeAll(async () => {

@@ -2,7 +2,7 @@ import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { ChangeType, HoldState, type SubscribeResponse } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
-import { eventually, Harness, type Incoming } from '../../support/doors/grpc/harness.js';
+import { eventually, Harness, type Incoming } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
 beforeAll(async () => {

@@ -5,7 +5,7 @@ import { connect as openSocket } from 'node:net';
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { codec, services } from '../../../src/rpc/definitions.js';
-import { Harness } from '../../support/doors/grpc/harness.js';
+import { Harness } from '../../support/protocols/grpc/harness.js';
 
 const { Catalog, Sessions } = services;
 const DRAINING = 3;

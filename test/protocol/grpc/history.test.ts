@@ -1,10 +1,10 @@
 import { Metadata, type ServiceError } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { StreamResponse } from '../../../src/gen/index.js';
+import { historyToken } from '../../../src/model/cluster-epoch.js';
 import { HISTORY_HEADER, services } from '../../../src/rpc/definitions.js';
-import type { Method, Outgoing } from '../../../src/rpc/shapes.js';
-import { historyToken } from '../../../src/types/history.js';
-import { Harness, Incoming } from '../../support/doors/grpc/harness.js';
+import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
+import { Harness, Incoming } from '../../support/protocols/grpc/harness.js';
 
 const { Tree, Catalog, Sessions, Cluster } = services;
 const OTHER = `${'d'.repeat(32)}.1`;

@@ -3,8 +3,8 @@ import { Client, credentials } from '@grpc/grpc-js';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { services } from '../../../src/rpc/definitions.js';
 import { startTestCluster } from '../../../src/testing/index.js';
-import { callOn } from '../../support/doors/grpc/harness.js';
-import { LASTING, useKeepCluster, WEB } from '../../support/doors/grpc/keep-cluster.js';
+import { callOn } from '../../support/protocols/grpc/harness.js';
+import { LASTING, useKeepCluster, WEB } from '../../support/protocols/grpc/keep-cluster.js';
 
 const { Catalog } = services;
 const DRAINING = 3;

@@ -4,9 +4,9 @@ import { expect, onTestFinished, test } from 'vitest';
 import { services } from '../../../src/rpc/definitions.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { connect } from '../../support/client.js';
-import { Harness } from '../../support/doors/grpc/harness.js';
 import { errorWith } from '../../support/errors.js';
 import { PATIENCE_MS } from '../../support/patience.js';
+import { Harness } from '../../support/protocols/grpc/harness.js';
 
 const AT = { address: '10.0.0.1', port: 80 };
 

@@ -1,7 +1,7 @@
 import { Client, credentials, status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { codec, services } from '../../../src/rpc/definitions.js';
-import { eventually, Harness, type Talk } from '../../support/doors/grpc/harness.js';
+import { eventually, Harness, type Talk } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
 beforeAll(async () => {

@@ -4,12 +4,12 @@ import { get } from 'node:http';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { openHttpDoor } from '../../../src/doors/http/server.js';
+import { HTTP_CONNECTIONS_MAX } from '../../../src/model/limits.js';
+import { openHttpDoor } from '../../../src/protocols/http/server.js';
 import { services } from '../../../src/rpc/definitions.js';
-import { HTTP_CONNECTIONS_MAX } from '../../../src/types/limits.js';
-import { Harness } from '../../support/doors/grpc/harness.js';
 import { until } from '../../support/drill.js';
 import { mentioning } from '../../support/errors.js';
+import { Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
 let base: string;

@@ -1,7 +1,7 @@
 /** Goal: event streams are chunked over HTTP/1.1 and plain over HTTP/1.0. Method: the raw bytes. */
 import { connect } from 'node:net';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { HttpHarness } from '../../support/doors/http/asking.js';
+import { HttpHarness } from '../../support/protocols/http/asking.js';
 
 let http: HttpHarness;
 beforeAll(async () => {

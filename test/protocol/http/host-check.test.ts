@@ -1,12 +1,12 @@
 /** The HTTP, Consul and Eureka listeners refuse a foreign Host where the address is the only credential. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { openConsulDoor } from '../../../src/doors/consul/server.js';
-import { openEurekaDoor } from '../../../src/doors/eureka/server.js';
-import { openHttpDoor } from '../../../src/doors/http/server.js';
-import type { DoorOpener } from '../../../src/server/door.js';
+import { openConsulDoor } from '../../../src/protocols/consul/server.js';
+import { openEurekaDoor } from '../../../src/protocols/eureka/server.js';
+import { openHttpDoor } from '../../../src/protocols/http/server.js';
+import type { DoorOpener } from '../../../src/server/protocol.js';
 import { connect } from '../../support/client.js';
-import { Harness, SILENT } from '../../support/doors/grpc/harness.js';
-import { sendRaw } from '../../support/doors/http/raw-request.js';
+import { Harness, SILENT } from '../../support/protocols/grpc/harness.js';
+import { sendRaw } from '../../support/protocols/http/raw-request.js';
 
 const [HTTP, CONSUL, EUREKA] = [1, 2, 3];
 const FOREIGN = 'other.example:8657';

@@ -14,12 +14,12 @@ import { request as requestHttps } from 'node:https';
 import type { Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { openHttpDoor } from '../../../src/doors/http/server.js';
-import type { DoorOpener } from '../../../src/server/door.js';
-import { HTTP_STREAMS_MAX } from '../../../src/types/limits.js';
+import { HTTP_STREAMS_MAX } from '../../../src/model/limits.js';
+import { openHttpDoor } from '../../../src/protocols/http/server.js';
+import type { DoorOpener } from '../../../src/server/protocol.js';
 import { mint, mintAuthority, type Pair } from '../../support/credentials.js';
-import { Harness } from '../../support/doors/grpc/harness.js';
 import { until } from '../../support/drill.js';
+import { Harness } from '../../support/protocols/grpc/harness.js';
 import {
   END_HEADERS,
   END_STREAM,

@@ -1,13 +1,13 @@
 /** The HTTP status with which each HTTP-based adapter reports NO_QUORUM. */
 import { expect, onTestFinished, test } from 'vitest';
-import { openConsulDoor } from '../../../src/doors/consul/server.js';
-import { openEurekaDoor } from '../../../src/doors/eureka/server.js';
-import { openHttpDoor } from '../../../src/doors/http/server.js';
-import type { DoorOpener } from '../../../src/server/door.js';
-import { RollcallError } from '../../../src/types/errors.js';
-import { firstHistory } from '../../../src/types/history.js';
-import { asClusterId } from '../../../src/types/ids.js';
-import { memberWith } from '../../support/doors/member.js';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { RollcallError } from '../../../src/model/errors.js';
+import { asClusterId } from '../../../src/model/ids.js';
+import { openConsulDoor } from '../../../src/protocols/consul/server.js';
+import { openEurekaDoor } from '../../../src/protocols/eureka/server.js';
+import { openHttpDoor } from '../../../src/protocols/http/server.js';
+import type { DoorOpener } from '../../../src/server/protocol.js';
+import { memberWith } from '../../support/protocols/member.js';
 
 /** Injected into the error, to tell it from any other with the same status. */
 const MARKER = 'injected-failure';

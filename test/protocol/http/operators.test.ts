@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../support/client.js';
-import { HttpHarness } from '../../support/doors/http/asking.js';
+import { HttpHarness } from '../../support/protocols/http/asking.js';
 
 let http: HttpHarness;
 beforeAll(async () => {

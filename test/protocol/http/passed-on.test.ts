@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { HttpHarness } from '../../support/doors/http/asking.js';
+import { HttpHarness } from '../../support/protocols/http/asking.js';
 
 let http: HttpHarness;
 let host: string;

@@ -1,6 +1,6 @@
 /** Goal: Prometheus takes every answer, finds everybody that is registered, and holds up nobody who leaves. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { HttpHarness } from '../../support/doors/http/asking.js';
+import { HttpHarness } from '../../support/protocols/http/asking.js';
 
 let http: HttpHarness;
 beforeAll(async () => {

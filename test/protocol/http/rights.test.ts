@@ -1,11 +1,11 @@
-/** Goal: over HTTP everybody may do what docs/access.md gives him, and nothing else. */
+/** Goal: over HTTP everybody may do what docs/operations/access-control.md gives him, and nothing else. */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { tokenText } from '../../../src/codec/token.js';
 import type { AccessRule } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
-import type { Outgoing } from '../../../src/rpc/shapes.js';
-import { HttpHarness, KEEP_ALIVE_MS } from '../../support/doors/http/asking.js';
+import type { Outgoing } from '../../../src/rpc/message-types.js';
+import { HttpHarness, KEEP_ALIVE_MS } from '../../support/protocols/http/asking.js';
 
 const SECRET = 's'.repeat(43);
 const hash = createHash('sha256').update(SECRET).digest('hex');
@@ -42,7 +42,7 @@ afterAll(() => http.stop());
 const drain = JSON.stringify({ action: 'drain', reason: 'test' });
 const OVERRIDE = '/services/web/instances/none/override';
 
-/** By hand from docs/access.md: who may. Whoever sits at the member's own machine has no more than others. */
+/** By hand from docs/operations/access-control.md: who may. Whoever sits at the member's own machine has no more than others. */
 test.each<[string, string, readonly Who[], string?]>([
   ['GET', '/services/web', ['admin', 'reader']],
   ['GET', '/services/web/pick', ['admin', 'reader']],

@@ -1,9 +1,9 @@
 import { connect } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { createRoutes, openHttpDoor } from '../../../src/doors/http/server.js';
-import type { OpenDoor } from '../../../src/server/door.js';
+import { createRoutes, openHttpDoor } from '../../../src/protocols/http/server.js';
+import type { OpenDoor } from '../../../src/server/protocol.js';
 import type { ServiceStatus } from '../../../src/server/service.js';
-import { memberWith } from '../../support/doors/member.js';
+import { memberWith } from '../../support/protocols/member.js';
 
 async function startDoor(status: Partial<ServiceStatus>): Promise<OpenDoor> {
   const door = await openHttpDoor(memberWith(status));

@@ -1,14 +1,14 @@
 /** Goal: whoever follows a service or a value over HTTP hears of every change, also after he was away. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { instanceText } from '../../../src/doors/http/routes/instance-text.js';
-import { Waiters } from '../../../src/doors/web/bounds.js';
+import { asRevision } from '../../../src/model/ids.js';
+import type { Instance } from '../../../src/model/instance.js';
+import { HTTP_WAITING_MAX } from '../../../src/model/limits.js';
+import { instanceText } from '../../../src/protocols/http/routes/instance-json.js';
+import { Waiters } from '../../../src/protocols/http-common/request-limits.js';
 import { instanceMessage } from '../../../src/rpc/convert.js';
 import { toJson } from '../../../src/rpc/json.js';
-import { asRevision } from '../../../src/types/ids.js';
-import type { Instance } from '../../../src/types/instance.js';
-import { HTTP_WAITING_MAX } from '../../../src/types/limits.js';
-import { type Events, HttpHarness, KEEP_ALIVE_MS } from '../../support/doors/http/asking.js';
 import { until } from '../../support/drill.js';
+import { type Events, HttpHarness, KEEP_ALIVE_MS } from '../../support/protocols/http/asking.js';
 
 let http: HttpHarness;
 beforeAll(async () => {

@@ -4,9 +4,9 @@ import { expect, onTestFinished, test } from 'vitest';
 import { tokenText } from '../../../src/codec/token.js';
 import type { AccessRule } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
-import type { Outgoing } from '../../../src/rpc/shapes.js';
-import { type Events, HttpHarness, KEEP_ALIVE_MS } from '../../support/doors/http/asking.js';
+import type { Outgoing } from '../../../src/rpc/message-types.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
+import { type Events, HttpHarness, KEEP_ALIVE_MS } from '../../support/protocols/http/asking.js';
 
 const SECRET = 's'.repeat(43);
 const SHORT_MS = 30_000;

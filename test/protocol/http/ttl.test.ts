@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { HttpHarness } from '../../support/doors/http/asking.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
+import { HttpHarness } from '../../support/protocols/http/asking.js';
 
 test('a REST registration expires after its TTL unless it is renewed', async () => {
   const time = new FastForwardClock();

@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { HttpHarness } from '../../support/doors/http/asking.js';
 import { mentioning } from '../../support/errors.js';
+import { HttpHarness } from '../../support/protocols/http/asking.js';
 
 let http: HttpHarness;
 beforeAll(async () => {

@@ -6,18 +6,18 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { toFile } from '../../../src/backup/read.js';
+import { toFile } from '../../../src/backup/backup-file.js';
 import type { Client } from '../../../src/client/index.js';
 import { createIds } from '../../../src/client/recipes/ids.js';
-import { openGrpcDoor } from '../../../src/doors/grpc/server.js';
+import { systemTime } from '../../../src/lib/time/system-clock.js';
+import { DEFAULT_CLUSTER } from '../../../src/model/cluster-epoch.js';
+import { openGrpcDoor } from '../../../src/protocols/grpc/server.js';
+import { restoreBackup } from '../../../src/server/disaster-recovery/restore.js';
 import { startMember } from '../../../src/server/main.js';
-import { restoreBackup } from '../../../src/server/recover/restore.js';
-import { systemTime } from '../../../src/time/system.js';
-import { DEFAULT_CLUSTER } from '../../../src/types/history.js';
 import { connect } from '../../support/client.js';
-import { SILENT } from '../../support/doors/grpc/harness.js';
 import { errorWith } from '../../support/errors.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
+import { SILENT } from '../../support/protocols/grpc/harness.js';
 
 const RESERVED_MS = 20_000;
 

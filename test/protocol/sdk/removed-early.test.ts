@@ -1,6 +1,6 @@
 /** What others decide about an instance before its own client looks at it is final all the same. */
 import { expect, test } from 'vitest';
-import { isRollcallError } from '../../../src/types/errors.js';
+import { isRollcallError } from '../../../src/model/errors.js';
 import { until } from '../../support/drill.js';
 import { startTestCluster } from '../../support/test-cluster.js';
 

@@ -1,11 +1,11 @@
-/** The programs of `docs/sdk.md` as a reader types them, on a cluster that is new. */
+/** The programs of `docs/guides/sdk.md` as a reader types them, on a cluster that is new. */
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
 
-const TEXT = readFileSync(new URL('../../../docs/sdk.md', import.meta.url), 'utf8');
+const TEXT = readFileSync(new URL('../../../docs/guides/sdk.md', import.meta.url), 'utf8');
 const BLOCKS = [...TEXT.matchAll(/^```js\n([\s\S]*?)^```$/gm)].map(([, text]) => text!);
 
 let cluster: TestCluster;

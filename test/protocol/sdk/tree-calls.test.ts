@@ -1,7 +1,7 @@
 /** Calls on nodes beyond the plain ones: access lists, subtrees, guards, roots, against members here. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client, WatchEvent } from '../../../src/client/index.js';
-import { READ } from '../../../src/types/node.js';
+import { READ } from '../../../src/model/node.js';
 import { until } from '../../support/drill.js';
 import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
 

@@ -1,12 +1,12 @@
 /** A member that stops by a fault of its own: the test that uses it must hear of it. */
 
 import { expect, test } from 'vitest';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { asClusterId, asMemberId } from '../../../src/model/ids.js';
 import { createSeededRandom } from '../../../src/testing/cluster.js';
+import { Stoppable } from '../../../src/testing/fake-process.js';
 import { MemoryMember, TEST_TUNING } from '../../../src/testing/member.js';
-import { Stoppable } from '../../../src/testing/stoppable.js';
 import { CALM_POLICY, MemoryNetwork } from '../../../src/transport/memory-network.js';
-import { firstHistory } from '../../../src/types/history.js';
-import { asClusterId, asMemberId } from '../../../src/types/ids.js';
 import { until } from '../../support/drill.js';
 
 test('it counts as killed, and keeps the reason', async () => {

@@ -1,12 +1,12 @@
 /** ZooKeeper's clients in a cluster that enforces its rules: they say who they are once they have a session. */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import * as code from '../../../src/doors/zookeeper/jute/codes.js';
+import { STRANGER_FRAME_BYTES_MAX } from '../../../src/model/limits.js';
+import * as code from '../../../src/protocols/zookeeper/jute/codes.js';
+import { FAILURES_FREE } from '../../../src/security/auth/failure-backoff.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { FAILURES_FREE } from '../../../src/trust/patience.js';
-import { STRANGER_FRAME_BYTES_MAX } from '../../../src/types/limits.js';
-import { auth, create, exists, get, Talk } from '../../support/doors/zookeeper/talk.js';
 import { PATIENCE_MS } from '../../support/patience.js';
+import { auth, create, exists, get, Talk } from '../../support/protocols/zookeeper/talk.js';
 
 const hash = (user: string) => createHash('sha1').update(`${user}:secret`).digest('base64');
 

@@ -4,12 +4,12 @@
  */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import * as code from '../../../src/doors/zookeeper/jute/codes.js';
-import * as op from '../../../src/doors/zookeeper/jute/opcodes.js';
-import type { JuteReader } from '../../../src/doors/zookeeper/jute/reader.js';
+import * as code from '../../../src/protocols/zookeeper/jute/codes.js';
+import * as op from '../../../src/protocols/zookeeper/jute/opcodes.js';
+import type { JuteReader } from '../../../src/protocols/zookeeper/jute/reader.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import * as ask from '../../support/doors/zookeeper/talk.js';
 import { PATIENCE_MS } from '../../support/patience.js';
+import * as ask from '../../support/protocols/zookeeper/talk.js';
 
 /** Of the same length, which is a multiple of four. */
 const THERE = '/vault-a';

@@ -3,11 +3,18 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { openZooKeeperDoor } from '../../../src/doors/zookeeper/server.js';
+import { openZooKeeperDoor } from '../../../src/protocols/zookeeper/server.js';
 import { startMember } from '../../../src/server/main.js';
-import { eventually, SILENT } from '../../support/doors/grpc/harness.js';
-import { children, create, exists, get, set, Talk } from '../../support/doors/zookeeper/talk.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
+import { eventually, SILENT } from '../../support/protocols/grpc/harness.js';
+import {
+  children,
+  create,
+  exists,
+  get,
+  set,
+  Talk,
+} from '../../support/protocols/zookeeper/talk.js';
 
 it('requests by type and result, connections and watches', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'rollcall-zookeeper-'));

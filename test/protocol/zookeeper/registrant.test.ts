@@ -2,10 +2,10 @@
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
-import { NO_AUTH, NO_NODE, OK } from '../../../src/doors/zookeeper/jute/codes.js';
+import { NO_AUTH, NO_NODE, OK } from '../../../src/protocols/zookeeper/jute/codes.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { auth, create, exists, type Heard, Talk } from '../../support/doors/zookeeper/talk.js';
 import { PATIENCE_MS } from '../../support/patience.js';
+import { auth, create, exists, type Heard, Talk } from '../../support/protocols/zookeeper/talk.js';
 
 const AT = { address: '10.0.0.1', port: 80 };
 const EPHEMERAL = 1;

@@ -1,7 +1,7 @@
 /** What ZooKeeper's clients ask, and the answers that their libraries branch on. */
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
-import * as code from '../../../src/doors/zookeeper/jute/codes.js';
-import * as op from '../../../src/doors/zookeeper/jute/opcodes.js';
+import * as code from '../../../src/protocols/zookeeper/jute/codes.js';
+import * as op from '../../../src/protocols/zookeeper/jute/opcodes.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import {
   auth,
@@ -17,7 +17,7 @@ import {
   Talk,
   transaction,
   writeAcl,
-} from '../../support/doors/zookeeper/talk.js';
+} from '../../support/protocols/zookeeper/talk.js';
 
 const EPHEMERAL = 1;
 const SEQUENTIAL = 2;

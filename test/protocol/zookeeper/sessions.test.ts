@@ -1,9 +1,9 @@
 /** Sessions of ZooKeeper's clients: begun, gone on with at another member, over. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { NO_NODE, OK } from '../../../src/doors/zookeeper/jute/codes.js';
+import { NO_NODE, OK } from '../../../src/protocols/zookeeper/jute/codes.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { ENDED, reaches } from '../../support/doors/zookeeper/sessions.js';
-import { CLOSE, create, exists, setWatches, Talk } from '../../support/doors/zookeeper/talk.js';
+import { ENDED, reaches } from '../../support/protocols/zookeeper/sessions.js';
+import { CLOSE, create, exists, setWatches, Talk } from '../../support/protocols/zookeeper/talk.js';
 
 const EPHEMERAL = 1;
 

@@ -1,14 +1,14 @@
 /** What ZooKeeper's clients see of suspects and of the routing rule. One member, virtual time. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { fieldsOf } from '../../../src/catalog/split.js';
 import type { Client } from '../../../src/client/index.js';
-import { NO_NODE, NOT_EMPTY, OK } from '../../../src/doors/zookeeper/jute/codes.js';
-import * as op from '../../../src/doors/zookeeper/jute/opcodes.js';
-import type { JuteReader } from '../../../src/doors/zookeeper/jute/reader.js';
-import { openZooKeeperDoor } from '../../../src/doors/zookeeper/server.js';
-import { fieldsOf } from '../../../src/roll/split.js';
-import { type DoorOpener, inNamespace } from '../../../src/server/door.js';
+import { NO_NODE, NOT_EMPTY, OK } from '../../../src/protocols/zookeeper/jute/codes.js';
+import * as op from '../../../src/protocols/zookeeper/jute/opcodes.js';
+import type { JuteReader } from '../../../src/protocols/zookeeper/jute/reader.js';
+import { openZooKeeperDoor } from '../../../src/protocols/zookeeper/server.js';
+import { type DoorOpener, inNamespace } from '../../../src/server/protocol.js';
 import { connect } from '../../support/client.js';
-import { Harness } from '../../support/doors/grpc/harness.js';
+import { Harness } from '../../support/protocols/grpc/harness.js';
 import {
   addWatch,
   check,
@@ -24,7 +24,7 @@ import {
   Talk,
   transaction,
   writeAcl,
-} from '../../support/doors/zookeeper/talk.js';
+} from '../../support/protocols/zookeeper/talk.js';
 
 const EPHEMERAL = 1;
 const NAMESPACES = ['default', 'staging'];

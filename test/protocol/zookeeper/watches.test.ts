@@ -1,7 +1,7 @@
 /** What watches tell, and when: once, in order, before any answer that shows it, and nothing that was answered. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { NO_NODE, NO_WATCHER, OK } from '../../../src/doors/zookeeper/jute/codes.js';
-import { CHECK_WATCHES, REMOVE_WATCHES } from '../../../src/doors/zookeeper/jute/opcodes.js';
+import { NO_NODE, NO_WATCHER, OK } from '../../../src/protocols/zookeeper/jute/codes.js';
+import { CHECK_WATCHES, REMOVE_WATCHES } from '../../../src/protocols/zookeeper/jute/opcodes.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import {
   addWatch,
@@ -16,7 +16,7 @@ import {
   setWatches,
   Talk,
   transaction,
-} from '../../support/doors/zookeeper/talk.js';
+} from '../../support/protocols/zookeeper/talk.js';
 
 let cluster: TestCluster;
 beforeAll(async () => {

@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { isData } from '../../../src/storage/replacement.js';
+import { isData } from '../../../src/storage/data-dir-swap.js';
 import { MAIN, TestCluster } from '../../support/cluster.js';
 import { mentioning } from '../../support/errors.js';
 import { needs } from '../../support/needs.js';

@@ -10,7 +10,7 @@ import {
   type Discovery,
   type SessionState,
 } from '../../../src/client/index.js';
-import { CONFIRMATION_AGE_MS_MAX } from '../../../src/types/limits.js';
+import { CONFIRMATION_AGE_MS_MAX } from '../../../src/model/limits.js';
 import { TestCluster, type TestMember } from '../../support/cluster.js';
 import { figure, seconds, until } from '../../support/drill.js';
 import { LiveRoll } from '../../support/live-roll.js';

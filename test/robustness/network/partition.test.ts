@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import { fieldsOf } from '../../../src/roll/split.js';
+import { fieldsOf } from '../../../src/catalog/split.js';
 import { MAIN } from '../../support/cluster.js';
 import { figure, progress, scaled, seconds, until } from '../../support/drill.js';
 import { FLEET, type FleetInstance, type FleetPlan, firstLine } from '../../support/fleet.js';

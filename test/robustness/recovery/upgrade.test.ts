@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { untilWhole } from '../../../src/cli/commands/status.js';
 import type { Client } from '../../../src/client/index.js';
-import { KNOWN_VERSION } from '../../../src/types/version.js';
+import { KNOWN_VERSION } from '../../../src/model/cluster-version.js';
 import type { History } from '../../sim/checkers/history.js';
 import { nextBuild } from '../../support/changed-build.js';
 import { type Launch, MAIN } from '../../support/cluster.js';

@@ -3,10 +3,10 @@
  * written, in order. A plain list of entries is the model.
  */
 import { describe, expect, it } from 'vitest';
+import type { Random } from '../../../src/lib/environment.js';
+import { asIndex } from '../../../src/model/ids.js';
+import type { LogWrite, SnapshotMeta } from '../../../src/model/raft-log.js';
 import type { LogStore } from '../../../src/storage/wal.js';
-import { asIndex } from '../../../src/types/ids.js';
-import type { LogWrite, SnapshotMeta } from '../../../src/types/log.js';
-import type { Random } from '../../../src/types/ports.js';
 import {
   base,
   createRandom,

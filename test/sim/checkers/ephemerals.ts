@@ -2,7 +2,7 @@
  * What a session owns lives and dies with it (contract S1, S12, I12): ephemeral nodes vanish for allowed causes
  * only, all of a session's at the revision that ends it, and none is made by a session that is over.
  */
-import type { EventBatch, TreeEvent } from '../../../src/types/event.js';
+import type { EventBatch, TreeEvent } from '../../../src/model/event.js';
 import type { Checker, Violation } from './history.js';
 import { replayOf, type SessionEnd } from './model/replay.js';
 

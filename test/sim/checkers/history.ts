@@ -4,12 +4,13 @@
  * milliseconds of one clock that neither drifts nor jumps; all places are counted per client, in the order in
  * which its application was shown things.
  */
+
+import type { CommandBody } from '../../../src/model/command.js';
+import type { ErrorCode, FailureOutcome } from '../../../src/model/errors.js';
+import type { EventBatch } from '../../../src/model/event.js';
+import type { TreeNode } from '../../../src/model/node.js';
+import type { Outcome } from '../../../src/model/outcome.js';
 import type { Answer, Query } from '../../../src/server/query.js';
-import type { CommandBody } from '../../../src/types/command.js';
-import type { ErrorCode, FailureOutcome } from '../../../src/types/errors.js';
-import type { EventBatch } from '../../../src/types/event.js';
-import type { TreeNode } from '../../../src/types/node.js';
-import type { Outcome } from '../../../src/types/outcome.js';
 
 export interface History {
   readonly operations: readonly OperationRecord[];
@@ -188,7 +189,7 @@ export interface GrantRecord {
 
 /** Something that must not have happened. */
 export interface Violation {
-  /** Which promise, as docs/guarantees.md names it, or which invariant: "I16 gapless". */
+  /** Which promise, as docs/internals/guarantees.md names it, or which invariant: "I16 gapless". */
   readonly rule: string;
   readonly text: string;
 }

@@ -3,9 +3,10 @@
  * seconds or was ended by somebody else is there, with what is known of it, and nothing else is. Where more ended than are kept, the
  * last that had stood must be there.
  */
-import type { Tree } from '../../../src/tree/tree.js';
-import type { Command } from '../../../src/types/command.js';
-import type { TreeEvent } from '../../../src/types/event.js';
+
+import type { Command } from '../../../src/model/command.js';
+import type { TreeEvent } from '../../../src/model/event.js';
+import type { Tree } from '../../../src/state/state-machine.js';
 import type { Problem } from '../parts.js';
 
 const STOOD_MS = 10_000;

@@ -3,8 +3,8 @@
  * be a revision that fits: not older than what was acknowledged before it began, when it is linearizable, and not
  * newer than what there can have been when it ended. The same goes for refusals without a revision.
  */
-import type { CommandBody } from '../../../src/types/command.js';
-import { parentPath } from '../../../src/types/path.js';
+import type { CommandBody } from '../../../src/model/command.js';
+import { parentPath } from '../../../src/model/path.js';
 import type { Checker, History, OperationRecord, Seen, Violation } from './history.js';
 import { answerDifference, topOf } from './model/answers.js';
 import { operate, transact } from './model/operations.js';

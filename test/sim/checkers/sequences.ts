@@ -2,8 +2,8 @@
  * What orders nodes and fences their holders only rises (contract Q1, L2, I18): the numbers given out below a parent,
  * as long as that stands, and the incarnations of whatever has a name on the roll.
  */
-import type { TreeEvent } from '../../../src/types/event.js';
-import { parentPath } from '../../../src/types/path.js';
+import type { TreeEvent } from '../../../src/model/event.js';
+import { parentPath } from '../../../src/model/path.js';
 import type { Checker, History, Violation } from './history.js';
 import { replayOf } from './model/replay.js';
 

@@ -4,11 +4,11 @@
  * I8), and every change it makes must leave each ephemeral node with a living session (I12).
  */
 import { decodeCommand, peekEnvelope } from '../../../src/codec/command.js';
-import { decodeConfiguration } from '../../../src/codec/run.js';
-import { type ApplyResult, Tree } from '../../../src/tree/tree.js';
-import type { Command, EntryContext } from '../../../src/types/command.js';
-import type { EventBatch, TreeEvent } from '../../../src/types/event.js';
-import { asRevision, asTerm, NO_SESSION, type SessionId } from '../../../src/types/ids.js';
+import { decodeConfiguration } from '../../../src/codec/log-batch.js';
+import type { Command, EntryContext } from '../../../src/model/command.js';
+import type { EventBatch, TreeEvent } from '../../../src/model/event.js';
+import { asRevision, asTerm, NO_SESSION, type SessionId } from '../../../src/model/ids.js';
+import { type ApplyResult, Tree } from '../../../src/state/state-machine.js';
 import type { Problem } from '../parts.js';
 import type { AppliedEntry, Truth } from './history.js';
 import type { Entry } from './inside/entries.js';

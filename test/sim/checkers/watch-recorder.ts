@@ -1,7 +1,7 @@
 /** Writes down what one watch shows, a record for each history that it is told of. */
-import type { ErrorCode } from '../../../src/types/errors.js';
-import type { EventBatch } from '../../../src/types/event.js';
-import type { TreeNode } from '../../../src/types/node.js';
+import type { ErrorCode } from '../../../src/model/errors.js';
+import type { EventBatch } from '../../../src/model/event.js';
+import type { TreeNode } from '../../../src/model/node.js';
 import type { WatchItem, WatchRecord } from './history.js';
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };

@@ -2,7 +2,7 @@
  * Between which revisions a call whose revision is not told must have looked: nothing is believed but what other
  * calls were told, and when.
  */
-import { parentPath } from '../../../src/types/path.js';
+import { parentPath } from '../../../src/model/path.js';
 import type { History, OperationRecord } from './history.js';
 import { revisionOf } from './model/replay.js';
 

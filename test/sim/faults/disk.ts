@@ -5,7 +5,7 @@
  * A member that stops or refuses because of this is excused and started again; one that can never come back
  * under its id is `isOut`: dead for the rest of the run.
  */
-import { RollcallError } from '../../../src/types/errors.js';
+import { RollcallError } from '../../../src/model/errors.js';
 import type { Nemesis, SimCluster } from '../parts.js';
 import type { SimMember } from '../sim-member.js';
 import type { SeededRandom } from '../world.js';

@@ -3,8 +3,8 @@
  * meanwhile or later; members that join under names of their own; and an operator who adds, promotes, removes and hands
  * over the lead at any time, whatever else goes on. Who was removed is started again and again, as by a supervisor.
  */
-import { isRollcallError } from '../../../src/types/errors.js';
-import { MEMBER_ACTIONS, VOTER_TARGETS } from '../../../src/types/membership.js';
+import { isRollcallError } from '../../../src/model/errors.js';
+import { MEMBER_ACTIONS, VOTER_TARGETS } from '../../../src/model/membership.js';
 import type { Nemesis, SimCluster } from '../parts.js';
 import type { SimMember } from '../sim-member.js';
 import type { SeededRandom } from '../world.js';

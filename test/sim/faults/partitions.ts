@@ -2,7 +2,7 @@
  * Partitions: which links are cut for a while, one way or both. One pattern at a time; each ends with all links
  * healed, and the next may begin at once.
  */
-import type { MemberId } from '../../../src/types/ids.js';
+import type { MemberId } from '../../../src/model/ids.js';
 import type { Nemesis, SimCluster } from '../parts.js';
 import { type SeededRandom, shuffled } from '../world.js';
 

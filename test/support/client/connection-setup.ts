@@ -2,14 +2,14 @@
 import { getEventListeners } from 'node:events';
 import { Connection, type ConnectionOptions } from '../../../src/client/core/connection.js';
 import { Endpoints } from '../../../src/client/core/endpoints.js';
-import { Dials, Links } from '../../../src/client/core/links.js';
 import { NO_LOG } from '../../../src/client/core/log.js';
+import { Dials, Links } from '../../../src/client/core/member-connections.js';
 import { NO_ROOT, type Root } from '../../../src/client/core/operation.js';
 import { systemEntropy } from '../../../src/client/core/random.js';
 import { TreeCalls } from '../../../src/client/core/tree-calls.js';
 import type { ClientLogger } from '../../../src/client/index.js';
-import type { RollcallError } from '../../../src/types/errors.js';
-import type { Random } from '../../../src/types/ports.js';
+import type { Random } from '../../../src/lib/environment.js';
+import type { RollcallError } from '../../../src/model/errors.js';
 import { firstChoice, TestTime } from './test-time.js';
 import { TwinCluster } from './twin.js';
 

@@ -1,12 +1,12 @@
 /** What is known of one service, fed by hand: its watch, its reads and its clock are the test's. */
 import { TreeWatch } from '../../../src/client/core/watch.js';
-import { KnownRoll } from '../../../src/client/discovery/known-roll.js';
-import type { SavedRolls } from '../../../src/client/discovery/saved-rolls.js';
+import type { SavedRolls } from '../../../src/client/discovery/disk-cache.js';
+import { KnownRoll } from '../../../src/client/discovery/service-cache.js';
 import type { ClientLogger, DiscoverOptions, InstanceList } from '../../../src/client/index.js';
 import { suspectData } from '../../../src/codec/instance.js';
 import type * as wire from '../../../src/gen/index.js';
-import { asRevision } from '../../../src/types/ids.js';
-import type { Instance, InstanceSpec } from '../../../src/types/instance.js';
+import { asRevision } from '../../../src/model/ids.js';
+import type { Instance, InstanceSpec } from '../../../src/model/instance.js';
 import { instanceNode } from '../instance.js';
 import { TestTime } from './test-time.js';
 

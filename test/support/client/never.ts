@@ -1,6 +1,6 @@
 /** What a hung member does with a call of its own. */
 import type { AskTerms } from '../../../src/client/core/channel.js';
-import { RollcallError } from '../../../src/types/errors.js';
+import { RollcallError } from '../../../src/model/errors.js';
 
 /** Never answers; fails when nobody waits any more. */
 export function never({ signal, timeoutMs }: AskTerms): Promise<never> {

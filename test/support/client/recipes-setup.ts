@@ -5,8 +5,8 @@ import { systemEntropy } from '../../../src/client/core/random.js';
 import type { TreeWatch } from '../../../src/client/core/watch.js';
 import type { Client, SessionOptions } from '../../../src/client/index.js';
 import { type RecipeHost, SharedSession } from '../../../src/client/recipes/shared-session.js';
-import { systemTime } from '../../../src/time/system.js';
-import { RollcallError } from '../../../src/types/errors.js';
+import { systemTime } from '../../../src/lib/time/system-clock.js';
+import { RollcallError } from '../../../src/model/errors.js';
 import { PATIENCE_MS } from '../patience.js';
 
 /** The shortest that the cluster allows. */

@@ -3,15 +3,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
+import { SILENT } from '../../../src/catalog/service-view.js';
 import { nodeOf } from '../../../src/client/core/operation.js';
-import {
-  RollFiles,
-  RollKeeper,
-  type SavedRoll,
-} from '../../../src/client/discovery/saved-rolls.js';
+import { RollFiles, RollKeeper, type SavedRoll } from '../../../src/client/discovery/disk-cache.js';
 import { decodeInstance } from '../../../src/codec/instance.js';
-import { SILENT } from '../../../src/roll/view.js';
-import type { Instance } from '../../../src/types/instance.js';
+import type { Instance } from '../../../src/model/instance.js';
 import { node, TestLog } from './known-setup.js';
 import { TestTime } from './test-time.js';
 

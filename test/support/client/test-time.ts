@@ -1,5 +1,5 @@
 /** A clock that only moves when told, and choices without chance. */
-import type { Random, Time } from '../../../src/types/ports.js';
+import type { Random, Time } from '../../../src/lib/environment.js';
 
 export class TestTime implements Time {
   #nowMs = 1_000;

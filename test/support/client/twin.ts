@@ -11,10 +11,10 @@ import type {
   StreamHandler,
 } from '../../../src/client/core/channel.js';
 import type * as wire from '../../../src/gen/index.js';
+import { type History, historyToken } from '../../../src/model/cluster-epoch.js';
+import { RollcallError } from '../../../src/model/errors.js';
 import { services } from '../../../src/rpc/definitions.js';
-import type { Method, Outgoing } from '../../../src/rpc/shapes.js';
-import { RollcallError } from '../../../src/types/errors.js';
-import { type History, historyToken } from '../../../src/types/history.js';
+import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
 import { never } from './never.js';
 import { applyToRoll, type Claimed } from './twin-roll.js';
 import { NO_STAT, problem } from './twin-stat.js';

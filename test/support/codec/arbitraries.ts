@@ -1,10 +1,15 @@
 /** Random but valid runs, configurations and messages, for the codecs' round trips. */
 import fc from 'fast-check';
-import { encodeConfiguration } from '../../../src/codec/run.js';
-import { asIndex, asMemberId, asTerm } from '../../../src/types/ids.js';
-import type { Configuration, ConfiguredMember, Run, SnapshotMeta } from '../../../src/types/log.js';
-import type { RaftMessage } from '../../../src/types/message.js';
-import { MEMBERSHIP_AUDIT_ACTIONS } from '../../../src/types/record.js';
+import { encodeConfiguration } from '../../../src/codec/log-batch.js';
+import { MEMBERSHIP_AUDIT_ACTIONS } from '../../../src/model/audit-records.js';
+import { asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
+import type {
+  Configuration,
+  ConfiguredMember,
+  Run,
+  SnapshotMeta,
+} from '../../../src/model/raft-log.js';
+import type { RaftMessage } from '../../../src/model/raft-messages.js';
 
 const anyId = () => fc.stringMatching(/^[0-9a-f]{16}$/).map(asMemberId);
 const anyTerm = () => fc.integer({ min: 1, max: 2 ** 40 }).map(asTerm);

@@ -1,11 +1,11 @@
 /** Arbitrary bodies, stats and outcomes within the limits. */
 import fc from 'fast-check';
-import type { CommandBody, Guard } from '../../../src/types/command.js';
-import { REFUSAL_CODES } from '../../../src/types/errors.js';
-import { asRevision, asSessionId, asTerm } from '../../../src/types/ids.js';
-import type { NodeStat } from '../../../src/types/node.js';
-import type { Outcome } from '../../../src/types/outcome.js';
-import { nameProblem } from '../../../src/types/path.js';
+import type { CommandBody, Guard } from '../../../src/model/command.js';
+import { REFUSAL_CODES } from '../../../src/model/errors.js';
+import { asRevision, asSessionId, asTerm } from '../../../src/model/ids.js';
+import type { NodeStat } from '../../../src/model/node.js';
+import type { Outcome } from '../../../src/model/outcome.js';
+import { nameProblem } from '../../../src/model/path.js';
 
 const count = fc.oneof(fc.nat(), fc.maxSafeNat());
 /** What nobody says does not stand in the log. */

@@ -1,11 +1,15 @@
 /** Arbitrary messages between members, and their bytes. */
 import fc from 'fast-check';
-import { ByteWriter } from '../../../src/codec/cursor.js';
+import { ByteWriter } from '../../../src/codec/byte-buffer.js';
 import { encodePeerMessage } from '../../../src/codec/peer.js';
-import { ERROR_CODES } from '../../../src/types/errors.js';
-import { asIndex, asMemberId, asRevision, asSessionId, asTerm } from '../../../src/types/ids.js';
-import { MEMBER_ACTIONS, type MembershipRequest } from '../../../src/types/membership.js';
-import { PEER_PROOFS, type PeerMessage, type SessionEpoch } from '../../../src/types/peer.js';
+import { ERROR_CODES } from '../../../src/model/errors.js';
+import { asIndex, asMemberId, asRevision, asSessionId, asTerm } from '../../../src/model/ids.js';
+import { MEMBER_ACTIONS, type MembershipRequest } from '../../../src/model/membership.js';
+import {
+  PEER_PROOFS,
+  type PeerMessage,
+  type SessionEpoch,
+} from '../../../src/model/peer-messages.js';
 import { anyMessage } from './arbitraries.js';
 
 export const anyText = () => fc.string({ unit: 'grapheme', maxLength: 40 });

@@ -1,11 +1,11 @@
 /** Arbitrary rows of a checkpoint, and their bytes. */
 
 import fc from 'fast-check';
-import { ByteWriter } from '../../../src/codec/cursor.js';
+import { ByteWriter } from '../../../src/codec/byte-buffer.js';
 import { type Row, type StateRow, writeRowKey, writeRowValue } from '../../../src/codec/row.js';
-import { ACCESS_MODES, type Rule } from '../../../src/types/access.js';
-import { asMemberId, asRevision, asSessionId } from '../../../src/types/ids.js';
-import { AUDIT_ACTIONS } from '../../../src/types/record.js';
+import { ACCESS_MODES, type Rule } from '../../../src/model/access.js';
+import { AUDIT_ACTIONS } from '../../../src/model/audit-records.js';
+import { asMemberId, asRevision, asSessionId } from '../../../src/model/ids.js';
 import { anyAcl, anyData, anyName, anyOutcome, anyPath, anyStat } from './command-arbitraries.js';
 
 const count = fc.maxSafeNat();

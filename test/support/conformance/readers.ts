@@ -9,16 +9,16 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { Client, credentials } from '@grpc/grpc-js';
 import type { SrvAnswer, StringAnswer } from 'dns-packet';
-import { keepRendered } from '../../../src/cli/render/follow.js';
-import { readTemplate } from '../../../src/cli/render/template.js';
+import { keepRendered } from '../../../src/cli/commands/render/runner.js';
+import { readTemplate } from '../../../src/cli/commands/render/template.js';
 import { ChangeType, Consistency, type Instance, InstanceState } from '../../../src/gen/index.js';
+import { isRollcallError } from '../../../src/model/errors.js';
 import { services } from '../../../src/rpc/definitions.js';
-import { isRollcallError } from '../../../src/types/errors.js';
 import { connect } from '../client.js';
-import { askAt } from '../doors/dns/ask.js';
-import { callOn } from '../doors/grpc/harness.js';
-import { Events } from '../doors/http/asking.js';
 import { PATIENCE_MS } from '../patience.js';
+import { askAt } from '../protocols/dns/ask.js';
+import { callOn } from '../protocols/grpc/harness.js';
+import { Events } from '../protocols/http/asking.js';
 import { ServiceCache } from './service-cache.js';
 
 /** HOST:PORT of each listener of one member. */

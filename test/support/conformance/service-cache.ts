@@ -2,8 +2,8 @@
  * Reads a service over ZooKeeper's protocol as Curator's ServiceCache does: it reads the children
  * and each child once, and again only after a watch has fired.
  */
-import { NO_NODE, OK } from '../../../src/doors/zookeeper/jute/codes.js';
-import { children, exists, get, type Heard, Talk } from '../doors/zookeeper/talk.js';
+import { NO_NODE, OK } from '../../../src/protocols/zookeeper/jute/codes.js';
+import { children, exists, get, type Heard, Talk } from '../protocols/zookeeper/talk.js';
 
 const NOTIFICATION_XID = -1;
 const SESSION_TIMEOUT_MS = 40_000;

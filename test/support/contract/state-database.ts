@@ -1,12 +1,12 @@
 /** What every state database must do; run against LevelDB and its twin in memory. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
 import type {
   CheckpointMeta,
   Row,
   StateDatabase,
   StateDatabases,
 } from '../../../src/storage/state-database.js';
-import { asIndex, asMemberId, asTerm } from '../../../src/types/ids.js';
 
 export interface DatabasesUnderTest {
   readonly databases: StateDatabases;

@@ -1,7 +1,7 @@
 /** What every transport must do when a member fetches the state of another; run beside the rest of its contract. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { asIndex, asTerm } from '../../../src/model/ids.js';
 import type { CheckpointChunk, CheckpointRequest } from '../../../src/transport/transport.js';
-import { asIndex, asTerm } from '../../../src/types/ids.js';
 import {
   link,
   type Member,

@@ -3,17 +3,22 @@
  * are real transports; what reaches them is recorded. Waiting is for facts, never for a length of time.
  */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { firstHistory, type History } from '../../../src/model/cluster-epoch.js';
+import { asClusterId, asIndex, asMemberId, asTerm, type MemberId } from '../../../src/model/ids.js';
+import type { MembershipRequest } from '../../../src/model/membership.js';
+import type {
+  Forward,
+  PassedQuestion,
+  PeerMessage,
+  Remembered,
+} from '../../../src/model/peer-messages.js';
+import type { ConfiguredMember } from '../../../src/model/raft-log.js';
 import type {
   CheckpointChunk,
   CheckpointRequest,
   Transport,
   TransportHandler,
 } from '../../../src/transport/transport.js';
-import { firstHistory, type History } from '../../../src/types/history.js';
-import { asClusterId, asIndex, asMemberId, asTerm, type MemberId } from '../../../src/types/ids.js';
-import type { ConfiguredMember } from '../../../src/types/log.js';
-import type { MembershipRequest } from '../../../src/types/membership.js';
-import type { Forward, PassedQuestion, PeerMessage, Remembered } from '../../../src/types/peer.js';
 import { PATIENCE_MS } from '../patience.js';
 
 export const CLUSTER = asClusterId('c'.repeat(32));

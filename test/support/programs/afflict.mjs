@@ -53,15 +53,15 @@ const AFFLICTIONS = {
     Date.now = () => now() + (isSwinging ? HOUR_MS * swing() : 0);
   },
   'unary handler': async () => {
-    const { AnonymousCallers } = await dist('doors/grpc/anonymous.js');
+    const { AnonymousCallers } = await dist('protocols/grpc/unary-calls.js');
     throwOnce(AnonymousCallers.prototype, 'of');
   },
   'stream handler': async () => {
-    const { AckBound } = await dist('doors/grpc/stream.js');
+    const { AckBound } = await dist('protocols/grpc/stream.js');
     throwOnce(AckBound.prototype, 'sent');
   },
   delivery: async () => {
-    const { SessionStream } = await dist('doors/grpc/stream.js');
+    const { SessionStream } = await dist('protocols/grpc/stream.js');
     throwOnce(SessionStream.prototype, 'deliver');
   },
   core: async () => {
@@ -70,7 +70,7 @@ const AFFLICTIONS = {
   },
   /** A change of a path with this name is made, and then fails. */
   apply: async () => {
-    const { Tree } = await dist('tree/tree.js');
+    const { Tree } = await dist('state/state-machine.js');
     replace(Tree.prototype, 'apply', (original, command, context) => {
       const result = original(command, context);
       if (String(command.body.path).includes('poison')) throw new Error('afflicted');

@@ -4,7 +4,7 @@
  */
 import { closeSync, openSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { followCheck } from '../../../dist/cli/check/follow.js';
+import { followCheck } from '../../../dist/cli/check/runner.js';
 
 const target = JSON.parse(process.argv[2]);
 const over = new AbortController();

@@ -6,9 +6,9 @@
 import { createHash } from 'node:crypto';
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Random } from '../../../src/lib/environment.js';
 import { createLevelDatabases } from '../../../src/storage/level-state-database.js';
 import { type Row, StateDamage, type StateDatabase } from '../../../src/storage/state-database.js';
-import type { Random } from '../../../src/types/ports.js';
 import { metaAt } from '../contract/state-database.js';
 import { type Mutation, mutate } from '../storage/mutations.js';
 import { createRandom } from '../storage/wal-support.js';

@@ -6,7 +6,7 @@ import { appendFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../../dist/client/index.js';
 import { createIds } from '../../../dist/client/recipes/ids.js';
-import { systemTime } from '../../../dist/time/system.js';
+import { systemTime } from '../../../dist/lib/time/system-clock.js';
 
 /** So short that numbers change hands all the time. */
 const AHEAD_MS = 1_000;

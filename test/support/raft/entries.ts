@@ -1,7 +1,8 @@
 /** Short texts as entries, and logs as lists of entries, so that tests can compare what members hold. */
+
+import { asIndex, asMemberId, asTerm, type MemberId } from '../../../src/model/ids.js';
+import type { Configuration, EntryBatch, LogWrite, Run } from '../../../src/model/raft-log.js';
 import { lastOf, sliceRun } from '../../../src/raft/log.js';
-import { asIndex, asMemberId, asTerm, type MemberId } from '../../../src/types/ids.js';
-import type { Configuration, EntryBatch, LogWrite, Run } from '../../../src/types/log.js';
 
 export interface PlainEntry {
   readonly index: number;

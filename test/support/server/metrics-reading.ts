@@ -1,7 +1,7 @@
-import type { Reading } from '../../../src/server/metrics/reading.js';
-import { CallTimes } from '../../../src/types/call-times.js';
-import { firstHistory } from '../../../src/types/history.js';
-import { asClusterId } from '../../../src/types/ids.js';
+import { CallTimes } from '../../../src/lib/latency-histogram.js';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { asClusterId } from '../../../src/model/ids.js';
+import type { Reading } from '../../../src/server/metrics/scrape-snapshot.js';
 
 const FIGURES: Reading['figures'] = {
   attachments: 6,

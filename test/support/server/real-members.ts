@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { encodeBody } from '../../../src/codec/command.js';
+import type { LogEvent } from '../../../src/lib/environment.js';
 import type { Core } from '../../../src/server/core.js';
 import { type MemberConfig, type RunningMember, startMember } from '../../../src/server/main.js';
 import type { Member } from '../../../src/server/member.js';
 import type { Delivery } from '../../../src/server/service.js';
-import type { LogEvent } from '../../../src/types/ports.js';
 import { PATIENCE_MS } from '../patience.js';
 import { freePorts } from '../ports.js';
 

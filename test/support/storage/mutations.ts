@@ -1,6 +1,7 @@
 /** What chance, a bad cable or a careless hand does to a file: bytes in, other bytes out, or none. */
+
+import type { Random } from '../../../src/lib/environment.js';
 import { SECTOR_BYTES } from '../../../src/storage/log/segment.js';
-import type { Random } from '../../../src/types/ports.js';
 
 export interface Mutation {
   readonly name: string;

@@ -5,15 +5,15 @@
  */
 
 import { decodeCommand } from '../../../src/codec/command.js';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { isRollcallError } from '../../../src/model/errors.js';
+import { asClusterId, asIndex, asMemberId, asRevision, asTerm } from '../../../src/model/ids.js';
+import type { Configuration, HardState, Run, SnapshotMeta } from '../../../src/model/raft-log.js';
 import { recoverMember } from '../../../src/server/replica/recovery.js';
 import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
+import type { Tree } from '../../../src/state/state-machine.js';
 import type { MemberStorage } from '../../../src/storage/open.js';
-import type { Tree } from '../../../src/tree/tree.js';
-import { isRollcallError } from '../../../src/types/errors.js';
-import { firstHistory } from '../../../src/types/history.js';
-import { asClusterId, asIndex, asMemberId, asRevision, asTerm } from '../../../src/types/ids.js';
-import type { Configuration, HardState, Run, SnapshotMeta } from '../../../src/types/log.js';
-import { create, Driver, entryBytes } from '../tree/driver.js';
+import { create, Driver, entryBytes } from '../state/driver.js';
 import { runOf } from './wal-support.js';
 
 export const MEMBER = asMemberId('0000000000000001');

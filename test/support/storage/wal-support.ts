@@ -1,4 +1,8 @@
 /** Builders for tests of the log. */
+
+import type { Disk, Random } from '../../../src/lib/environment.js';
+import { asClusterId, asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
+import type { Configuration, HardState, Run, SnapshotMeta } from '../../../src/model/raft-log.js';
 import { MemoryDisk, type MemoryDiskOptions } from '../../../src/storage/memory-disk.js';
 import {
   type LogStore,
@@ -6,9 +10,6 @@ import {
   type RecoveredLog,
   type WalOptions,
 } from '../../../src/storage/wal.js';
-import { asClusterId, asIndex, asMemberId, asTerm } from '../../../src/types/ids.js';
-import type { Configuration, HardState, Run, SnapshotMeta } from '../../../src/types/log.js';
-import type { Disk, Random } from '../../../src/types/ports.js';
 
 export const FOUNDERS: Configuration = {
   voters: [{ id: asMemberId('0000000000000001'), name: 'a', peerAddress: 'localhost:1' }],

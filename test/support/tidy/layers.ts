@@ -27,15 +27,15 @@ const SERVER_BASE = [
   'server/service.ts',
   'server/query.ts',
   'server/tuning.ts',
-  'server/connections.ts',
+  'server/connection-limiter.ts',
   'server/peers.ts',
 ];
-const ROOM = ['types', 'codec', 'tree', 'raft', 'time/waiting.ts', ...SERVER_BASE];
+const ROOM = ['types', 'codec', 'tree', 'raft', 'lib/time/timeout.ts', ...SERVER_BASE];
 const SERVICE = [
   'server/service.ts',
   'server/query.ts',
-  'server/connections.ts',
-  'server/door.ts',
+  'server/connection-limiter.ts',
+  'server/protocol.ts',
   'server/metrics/metrics.ts',
 ];
 /** Of each folder in `doors`, whether it has a line below or not. */
@@ -48,15 +48,15 @@ const DOOR = {
     'rpc',
     'gen',
     'time',
-    'doors/listening.ts',
-    'doors/entrance.ts',
-    'doors/beginnings.ts',
-    'doors/ports.ts',
-    'doors/unread.ts',
+    'protocols/listener.ts',
+    'protocols/tls-mux.ts',
+    'protocols/request-scheduler.ts',
+    'protocols/environment.ts',
+    'protocols/slow-clients.ts',
     'doors/web',
-    'trust/bearers.ts',
-    'trust/patience.ts',
-    'trust/refusal-log.ts',
+    'security/auth/token-authenticator.ts',
+    'security/auth/failure-backoff.ts',
+    'security/log-throttle.ts',
   ],
   types: SERVICE,
 };
@@ -79,15 +79,15 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     folder: 'backup',
-    imports: ['types', 'codec', 'folders', 'tree/stored-digest.ts'],
+    imports: ['types', 'codec', 'folders', 'state/stored-digest.ts'],
     packages: ['node:'],
   },
   { folder: 'gen', imports: [] },
   { folder: 'rpc', imports: ['types', 'codec', 'gen'], packages: [...GRPC, 'node:'] },
   { folder: 'trust', imports: ['types', 'codec'], packages: ['node:'] },
   { folder: 'trust/jwt', imports: ['types', 'codec'], packages: ['jose', 'node:'] },
-  { folder: 'trust/identity.ts', imports: ['types'], isPure: true },
-  { folder: 'trust/problems.ts', imports: ['types'], isPure: true },
+  { folder: 'security/tls/uri-identity.ts', imports: ['types'], isPure: true },
+  { folder: 'security/tls/error-messages.ts', imports: ['types'], isPure: true },
   {
     folder: 'transport',
     imports: ['types', 'time', 'codec', 'rpc', 'gen', 'trust'],
@@ -101,7 +101,7 @@ export const LAYERS: readonly Layer[] = [
   {
     folder: 'server/machine',
     imports: [
-      ...['types', 'tree', 'storage/file-disk.ts', 'server/service.ts', 'server/door.ts'],
+      ...['types', 'tree', 'storage/file-disk.ts', 'server/service.ts', 'server/protocol.ts'],
       ...['server/disk', 'server/metrics'],
     ],
     packages: ['node:'],
@@ -120,7 +120,7 @@ export const LAYERS: readonly Layer[] = [
     folder: 'server/recover',
     imports: [
       ...[...ROOM, 'storage', 'backup', 'transport', 'trust', 'folders'],
-      ...['server/replica', 'server/folder.ts'],
+      ...['server/replica', 'server/data-dir.ts'],
     ],
     packages: ['node:'],
   },
@@ -138,7 +138,7 @@ export const LAYERS: readonly Layer[] = [
     folder: 'api',
     imports: [
       ...['types', 'codec', 'roll', 'gen'],
-      ...['rpc/convert.ts', 'rpc/definitions.ts', 'rpc/failure.ts', 'rpc/shapes.ts'],
+      ...['rpc/convert.ts', 'rpc/definitions.ts', 'rpc/failure.ts', 'rpc/message-types.ts'],
     ],
     types: SERVICE,
     packages: ['node:'],
@@ -165,8 +165,8 @@ export const LAYERS: readonly Layer[] = [
   { folder: 'doors/zookeeper/jute', imports: ['types', 'codec'], isPure: true },
   { folder: 'doors/zookeeper/words', imports: ['types'], isPure: true },
   { folder: 'doors/dns/wire', imports: ['types'], isPure: true },
-  { folder: 'doors/dns/names.ts', imports: ['types'], isPure: true },
-  { folder: 'doors/dns/instances.ts', imports: ['types', 'roll/routing.ts'], isPure: true },
+  { folder: 'protocols/dns/names.ts', imports: ['types'], isPure: true },
+  { folder: 'protocols/dns/instances.ts', imports: ['types', 'catalog/routing.ts'], isPure: true },
   { folder: 'words', imports: ['types'], types: ['client/index.ts'] },
   {
     folder: 'page',
@@ -183,19 +183,25 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     folder: 'integrations/grpc',
-    imports: ['types', 'roll/routing.ts', 'roll/split.ts', 'rpc/loaded.ts', 'rpc/dialling.ts'],
+    imports: [
+      'types',
+      'catalog/routing.ts',
+      'catalog/split.ts',
+      'rpc/health-service.ts',
+      'rpc/dial-policy.ts',
+    ],
     types: ['client/index.ts'],
     packages: ['@grpc/grpc-js'],
   },
   {
     folder: 'integrations/http',
-    imports: ['types', 'roll/routing.ts'],
+    imports: ['types', 'catalog/routing.ts'],
     types: ['client/index.ts'],
     packages: ['undici', 'node:'],
   },
   {
     folder: 'integrations/servers',
-    imports: ['types', 'time', 'serving', 'rpc/loaded.ts', 'client/core/log.ts'],
+    imports: ['types', 'time', 'serving', 'rpc/health-service.ts', 'client/core/log.ts'],
     types: ['client/index.ts'],
     packages: ['@grpc/grpc-js', '@hono/node-server', 'node:'],
   },
@@ -219,8 +225,8 @@ export const LAYERS: readonly Layer[] = [
   {
     folder: 'cli',
     imports: [
-      ...[...CLI, 'doors/list.ts', 'integrations/servers/enrolment.ts', 'trust'],
-      'server/machine/system-limit.ts',
+      ...[...CLI, 'protocols/definitions.ts', 'integrations/servers/registration-loop.ts', 'trust'],
+      'server/diagnostics/system-limit.ts',
     ],
     packages: ['commander', 'diff', 'mustache', 'yaml', 'node:'],
   },
@@ -243,7 +249,7 @@ export const LAYERS: readonly Layer[] = [
     folder: 'cli/mirror',
     imports: [
       ...['types', 'codec', 'roll', 'client', 'words', 'cli'],
-      ...['doors/zookeeper/jute', 'doors/consul/own.ts'],
+      ...['doors/zookeeper/jute', 'protocols/consul/metadata.ts'],
     ],
     packages: ['node:'],
   },
@@ -256,10 +262,14 @@ export const LAYERS: readonly Layer[] = [
     folder: 'cli/member',
     imports: [
       ...['types', 'serving', 'words', 'cli', 'folders', 'doors', 'trust'],
-      ...['server/main.ts', 'server/folder.ts', 'server/machine/system-limit.ts', 'backup'],
-      ...['server/recover/recover.ts', 'server/recover/restore.ts', 'codec/place.ts'],
+      ...['server/main.ts', 'server/data-dir.ts', 'server/diagnostics/system-limit.ts', 'backup'],
+      ...[
+        'server/disaster-recovery/recover.ts',
+        'server/disaster-recovery/restore.ts',
+        'codec/instance-address.ts',
+      ],
     ],
-    types: ['server/door.ts'],
+    types: ['server/protocol.ts'],
     packages: ['commander', 'pino', 'valibot', 'yaml', 'node:'],
   },
 ];
@@ -334,22 +344,22 @@ export function clockProblems(path: string, source: string): string[] {
 
 /** Files that may compare a state with UP: the rule itself, and code that only reports a state. */
 const MAY_COMPARE_UP = [
-  'types/instance.ts',
-  'roll/routing.ts',
-  'roll/suspects.ts',
+  'model/instance.ts',
+  'catalog/routing.ts',
+  'catalog/suspects.ts',
   'codec/instance.ts',
-  'tree/commands/suspects.ts',
-  'cli/check/follow.ts',
-  'cli/mirror/kubernetes-source.ts',
-  'cli/roll.ts',
+  'state/commands/suspects.ts',
+  'cli/check/runner.ts',
+  'cli/commands/mirror/kubernetes-source.ts',
+  'cli/instance-event-format.ts',
   'cli/suspects.ts',
-  'doors/consul/agent.ts',
-  'doors/consul/entries.ts',
-  'doors/eureka/instance.ts',
+  'protocols/consul/agent.ts',
+  'protocols/consul/entries.ts',
+  'protocols/eureka/instance.ts',
 ];
 
 /** A private idea of which instances are UP overlooks suspects, weights and splits. */
 export function routingProblems(path: string, source: string): string[] {
   if (MAY_COMPARE_UP.includes(path) || !/[=!]== 'UP'/.test(source)) return [];
-  return [`src/${path}: compares a state with UP; use isHealthy or roll/routing.ts`];
+  return [`src/${path}: compares a state with UP; use isHealthy or catalog/routing.ts`];
 }

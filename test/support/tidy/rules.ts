@@ -116,7 +116,7 @@ export function resolveImport(files: ReadonlyMap<string, string>, from: string, 
   return [...sources, target].find((path) => files.has(path));
 }
 
-/** Files below src/ that a document names with their folder, as in `roll/changes.ts`. */
+/** Files below src/ that a document names with their folder, as in `catalog/changes.ts`. */
 export function namedFileProblems(
   path: string,
   text: string,

@@ -1,13 +1,13 @@
 /** Shared by the tests of the transports. */
 import { expect, onTestFinished } from 'vitest';
-import { Prover } from '../../../src/transport/proof/prover.js';
+import type { Logger } from '../../../src/lib/environment.js';
+import { Secret } from '../../../src/lib/secret.js';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import type { SecretMode } from '../../../src/security/auth/join-secret.js';
+import type { CredentialSource, TlsMode } from '../../../src/security/tls/acceptor.js';
+import type { Credentials } from '../../../src/security/tls/credentials.js';
+import { Prover } from '../../../src/transport/peer-auth.js';
 import { createSocketTransport } from '../../../src/transport/socket-transport.js';
-import type { CredentialSource, TlsMode } from '../../../src/trust/acceptor.js';
-import type { Credentials } from '../../../src/trust/credentials.js';
-import type { SecretMode } from '../../../src/trust/join-secret.js';
-import { firstHistory } from '../../../src/types/history.js';
-import type { Logger } from '../../../src/types/ports.js';
-import { Secret } from '../../../src/types/secret.js';
 import { CLUSTER, memberId, Recorder, until } from '../contract/transport.js';
 import { mint, mintAuthority, type Pair } from '../credentials.js';
 

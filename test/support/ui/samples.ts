@@ -1,5 +1,6 @@
 /** Views as a member makes them, for pictures and for numbers that no test cluster has: healthy, in trouble, with thousands of services. */
 
+import { describeHealthReason } from '../../../src/format/service-health.js';
 import type {
   Calls,
   Counts,
@@ -8,8 +9,7 @@ import type {
   InstanceRow,
   ServiceRow,
   Views,
-} from '../../../src/types/views.js';
-import { describeHealthReason } from '../../../src/words/service-health.js';
+} from '../../../src/model/ui-views.js';
 import { healthOf } from '../summary.js';
 
 export interface Scene {

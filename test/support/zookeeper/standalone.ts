@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import {
   SESSION_TIMEOUT_MS_MIN,
   ZOOKEEPER_SESSION_TIMEOUT_MS_MAX,
-} from '../../../src/types/limits.js';
+} from '../../../src/model/limits.js';
 import { until } from '../drill.js';
 import { freePorts } from '../ports.js';
 import { classPath, QUICK_START } from './java.js';

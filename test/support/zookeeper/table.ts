@@ -1,5 +1,5 @@
 /**
- * The table of docs/zookeeper.md: which client was seen doing what. Tests hold it to what they saw, and
+ * The table of docs/compatibility/zookeeper.md: which client was seen doing what. Tests hold it to what they saw, and
  * `node test/tools/zookeeper-clients.mjs` prints it anew.
  */
 import { appendFileSync, readFileSync } from 'node:fs';
@@ -8,7 +8,9 @@ import { expect } from 'vitest';
 import { startEnsemble } from './ensemble.js';
 import { type Steps, takeSteps } from './steps.js';
 
-const DOCUMENT = fileURLToPath(new URL('../../../docs/zookeeper.md', import.meta.url));
+const DOCUMENT = fileURLToPath(
+  new URL('../../../docs/compatibility/zookeeper.md', import.meta.url),
+);
 /** Where `node test/tools/zookeeper-clients.mjs` gathers results. */
 const RESULTS = process.env.ROLLCALL_CLIENT_RESULTS;
 /** Between two worlds, and so in tests of their own. */

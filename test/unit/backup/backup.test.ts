@@ -2,8 +2,8 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { surveyBackup, writeBackup } from '../../../src/backup/read.js';
-import { KNOWN_VERSION } from '../../../src/types/version.js';
+import { surveyBackup, writeBackup } from '../../../src/backup/backup-file.js';
+import { KNOWN_VERSION } from '../../../src/model/cluster-version.js';
 import { blocksOf, drivenState } from '../../support/backup.js';
 import { errorWith } from '../../support/errors.js';
 import { redact } from '../../support/redact.js';

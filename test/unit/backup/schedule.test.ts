@@ -5,10 +5,10 @@
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { surveyBackup } from '../../../src/backup/read.js';
+import { surveyBackup } from '../../../src/backup/backup-file.js';
 import { BackupSchedule, type ScheduleOptions } from '../../../src/backup/schedule.js';
-import { firstHistory, type History } from '../../../src/types/history.js';
-import { asClusterId } from '../../../src/types/ids.js';
+import { firstHistory, type History } from '../../../src/model/cluster-epoch.js';
+import { asClusterId } from '../../../src/model/ids.js';
 import { blocksOf, drivenState, LINEAGE } from '../../support/backup.js';
 import { temporaryDirectory } from '../../support/temporary-directory.js';
 import { useVirtualTimers, waitForIo } from '../../support/virtual-timers.js';

@@ -90,7 +90,7 @@ test('tables replace what stands between the marks, and nothing else', () => {
 
 test('only a whole comparison takes the place of the one on the page', () => {
   const options = (...args: string[]) => parseOptions(['--compare', ...args]);
-  expect(options('--rounds', '5')).toHaveProperty('markdown', 'docs/performance.md');
+  expect(options('--rounds', '5')).toHaveProperty('markdown', 'docs/reference/performance.md');
   expect(options('zk-set')).not.toHaveProperty('markdown');
   expect(options('--case', '100x1')).not.toHaveProperty('markdown');
   expect(options('zk-set', '--markdown', 'other.md')).toHaveProperty('markdown', 'other.md');

@@ -14,7 +14,7 @@ import {
   describeImpact,
   endOf,
   instancesAmong,
-} from '../../../src/cli/operate.js';
+} from '../../../src/cli/instance-actions.js';
 import { instance } from '../../support/instance.js';
 import { departure, NOW } from './why/departures.js';
 

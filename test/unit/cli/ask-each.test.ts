@@ -1,8 +1,8 @@
 /** Goal: what nobody told is never shown as nothing. */
 import { expect, test } from 'vitest';
-import { askEach } from '../../../src/cli/picture.js';
+import { askEach } from '../../../src/cli/cluster-status.js';
 import type { Client } from '../../../src/client/index.js';
-import { RollcallError } from '../../../src/types/errors.js';
+import { RollcallError } from '../../../src/model/errors.js';
 
 const members = ['r1', 'r2', 'r3'].map((name) => ({ name, address: `${name}:8655` }));
 const client = { members: () => Promise.resolve(members) } as unknown as Client;

@@ -1,10 +1,13 @@
 /** Goal: whoever writes an alarm finds each name of a warning or an error in the document, with its meaning, and no other. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { LOG_EVENTS } from '../../../src/types/ports.js';
+import { LOG_EVENTS } from '../../../src/lib/environment.js';
 
 test('the document lists every event of the log with its meaning, and no other', () => {
-  const text = readFileSync(new URL('../../../docs/diagnosis.md', import.meta.url), 'utf8');
+  const text = readFileSync(
+    new URL('../../../docs/operations/diagnosis.md', import.meta.url),
+    'utf8',
+  );
   const rows = text.split('\n').filter((line) => /^\| `[a-z]+\.[a-z]+` \|/.test(line));
   expect(rows).toEqual(
     Object.entries(LOG_EVENTS).map(([name, what]) => `| \`${name}\` | ${what} |`),

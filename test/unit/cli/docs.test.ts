@@ -1,4 +1,4 @@
-/** Goal: docs/cli.md says what the commands say. Method: both come from the same program. */
+/** Goal: docs/reference/cli.md says what the commands say. Method: both come from the same program. */
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { CLI_DOCS, renderCliDocs } from '../../../scripts/cli-docs.mjs';
@@ -7,7 +7,7 @@ import { createProgram } from '../../../src/cli/program.js';
 const program = await createProgram([]);
 const page: string = renderCliDocs(program);
 
-it('docs/cli.md is as `node scripts/cli-docs.mjs --write` makes it', () => {
+it('docs/reference/cli.md is as `node scripts/cli-docs.mjs --write` makes it', () => {
   const written = readFileSync(new URL(`../../../${CLI_DOCS}`, import.meta.url), 'utf8');
   expect(written).toBe(page);
 });

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { parseDuration } from '../../../src/types/duration.js';
-import { describeDuration } from '../../../src/words/sizes.js';
+import { describeDuration } from '../../../src/format/units.js';
+import { parseDuration } from '../../../src/lib/duration.js';
 
 describe('durations', () => {
   it.each([

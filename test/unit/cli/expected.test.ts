@@ -1,8 +1,8 @@
 /** Goal: a service with one survivor of ten is shown as what it is, wherever operators look. */
 import { expect, it } from 'vitest';
-import { countUp } from '../../../src/cli/picture.js';
-import { describeUnhealthy } from '../../../src/cli/top/columns.js';
-import { describeStates, describeUp } from '../../../src/words/expected.js';
+import { countUp } from '../../../src/cli/cluster-status.js';
+import { describeUnhealthy } from '../../../src/cli/status/columns.js';
+import { describeStates, describeUp } from '../../../src/format/expected-instances.js';
 import { instance } from '../../support/instance.js';
 import { summary } from '../../support/summary.js';
 

@@ -1,6 +1,6 @@
 /** Goal: the fields of operators' JSON that scripts depend on stay exactly as promised. */
 import { expect, it } from 'vitest';
-import { overrideRow, sessionRow, summaryRow, timedRow } from '../../../src/cli/rows.js';
+import { overrideRow, sessionRow, summaryRow, timedRow } from '../../../src/cli/json-output.js';
 import { summary } from '../../support/summary.js';
 import { departure, NOW, override } from './why/departures.js';
 

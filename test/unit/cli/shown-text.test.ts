@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
-import { lineOf } from '../../../src/cli/import/lines.js';
+import { lineOf } from '../../../src/cli/import/ndjson.js';
 import { plainLogLine } from '../../../src/cli/member/plain-log.js';
 import { note, printEvent, printLine, printList, printObject } from '../../../src/cli/output.js';
 import { HIDDEN, TEXTS } from '../../support/cli/control-characters.js';

@@ -1,5 +1,7 @@
 /** Goal: a split that would do something else than was meant is refused, and what it does is said in numbers. */
 import { describe, expect, test, vi } from 'vitest';
+import { SILENT } from '../../../src/catalog/service-view.js';
+import { splitOf } from '../../../src/catalog/split.js';
 import { listInstances, withSides } from '../../../src/cli/commands/instances.js';
 import { describe as describeSplit } from '../../../src/cli/commands/split.js';
 import {
@@ -11,9 +13,7 @@ import {
   shareOf,
 } from '../../../src/cli/settings.js';
 import type { Client } from '../../../src/client/index.js';
-import { splitOf } from '../../../src/roll/split.js';
-import { SILENT } from '../../../src/roll/view.js';
-import type { Instance } from '../../../src/types/instance.js';
+import type { Instance } from '../../../src/model/instance.js';
 import { instance } from '../../support/instance.js';
 
 function served(

@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest';
 import { statusJson } from '../../../src/cli/commands/status.js';
 import { renderTable } from '../../../src/cli/output.js';
-import { columnsOf, describeDisk, FROM_HERE } from '../../../src/cli/top/columns.js';
-import { certificateTrouble, type MemberView } from '../../../src/words/standing.js';
+import { columnsOf, describeDisk, FROM_HERE } from '../../../src/cli/status/columns.js';
+import { certificateTrouble, type MemberView } from '../../../src/format/member-health.js';
 
 it.each([
   [{ disk: 'ok', diskFreeBytes: 3 * 1024 ** 3 }, '3.0 GiB free'],

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { treeEventPrinter, treeEventRows } from '../../../src/cli/commands/tree/watch.js';
 import type { TreeNode, WatchEvent } from '../../../src/client/index.js';
-import { asRevision, NO_SESSION } from '../../../src/types/ids.js';
+import { asRevision, NO_SESSION } from '../../../src/model/ids.js';
 
 const SEEN = { time: new Date(2026, 0, 2, 14, 2, 11).getTime(), revision: 12 };
 

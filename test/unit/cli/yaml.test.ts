@@ -1,8 +1,8 @@
 /** Goal: YAML says what JSON says, and what others wrote stays what they wrote. */
 import { expect, it, vi } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
+import { instanceRow } from '../../../src/cli/json-output.js';
 import { printEvent, printList, printObject } from '../../../src/cli/output.js';
-import { instanceRow } from '../../../src/cli/rows.js';
 import { instance } from '../../support/instance.js';
 
 async function printed(print: () => Promise<void>): Promise<string> {

@@ -5,7 +5,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { RollcallClient } from '../../../src/client/client.js';
 import { Endpoints } from '../../../src/client/core/endpoints.js';
-import { Dials } from '../../../src/client/core/links.js';
+import { Dials } from '../../../src/client/core/member-connections.js';
 import { systemEntropy } from '../../../src/client/core/random.js';
 import { clientTerms } from '../../../src/client/options.js';
 import { A, failure } from '../../support/client/connection-setup.js';

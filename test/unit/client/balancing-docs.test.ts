@@ -1,11 +1,11 @@
-/** `docs/balancing.md` against what it describes: every setting, by the name it is set by, with default and range. */
+/** `docs/guides/balancing.md` against what it describes: every setting, by the name it is set by, with default and range. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { balancingTerms } from '../../../src/client/discovery/terms.js';
-import { SILENT } from '../../../src/roll/view.js';
-import { POLICY_NAMES } from '../../../src/types/settings.js';
+import { SILENT } from '../../../src/catalog/service-view.js';
+import { balancingTerms } from '../../../src/client/discovery/balancing-config.js';
+import { POLICY_NAMES } from '../../../src/model/settings.js';
 
-const TEXT = readFileSync(new URL('../../../docs/balancing.md', import.meta.url), 'utf8');
+const TEXT = readFileSync(new URL('../../../docs/guides/balancing.md', import.meta.url), 'utf8');
 const ROWS = [...TEXT.matchAll(/^\| `([\w.]+)` \| (\S+) \| (\d+) \| (\S+) \|/gm)].map(
   ([, name, fallback, min, max]) => ({ name: name!, fallback, min: Number(min), max }),
 );

@@ -1,10 +1,10 @@
 /** Calls while few are known to be well, and while breakers try their instances out: somebody takes each of them. */
 import { describe, expect, test } from 'vitest';
+import { SILENT } from '../../../src/catalog/service-view.js';
 import { Balancing } from '../../../src/client/discovery/balancing.js';
-import { runPicked } from '../../../src/client/discovery/run.js';
-import { balancingTerms } from '../../../src/client/discovery/terms.js';
+import { balancingTerms } from '../../../src/client/discovery/balancing-config.js';
+import { runPicked } from '../../../src/client/discovery/retrying-call.js';
 import type { AcquireOptions, BalancingOptions } from '../../../src/client/index.js';
-import { SILENT } from '../../../src/roll/view.js';
 import { TestTime } from '../../support/client/test-time.js';
 import { seeded } from './balancers/support.js';
 import { instances, MOST } from './health/fixtures.js';

@@ -1,11 +1,11 @@
 /** The SDK picks only among the endpoints that `route` selects, whatever its own layers find. */
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { SILENT } from '../../../src/catalog/service-view.js';
+import { fieldsOf } from '../../../src/catalog/split.js';
 import { Balancing } from '../../../src/client/discovery/balancing.js';
-import { balancingTerms } from '../../../src/client/discovery/terms.js';
+import { balancingTerms } from '../../../src/client/discovery/balancing-config.js';
 import type { BalancingOptions, PickOptions } from '../../../src/client/index.js';
-import { fieldsOf } from '../../../src/roll/split.js';
-import { SILENT } from '../../../src/roll/view.js';
-import type { Instance } from '../../../src/types/instance.js';
+import type { Instance } from '../../../src/model/instance.js';
 import { TestTime } from '../../support/client/test-time.js';
 import { instance } from '../../support/instance.js';
 import { seeded } from './balancers/support.js';

@@ -1,11 +1,11 @@
 /** Two versions of a service side by side, as a view calls them: whose users go where, and what happens when one fails. */
 import { describe, expect, test } from 'vitest';
+import { SILENT } from '../../../src/catalog/service-view.js';
+import { fieldsOf } from '../../../src/catalog/split.js';
 import { Balancing } from '../../../src/client/discovery/balancing.js';
-import { balancingTerms } from '../../../src/client/discovery/terms.js';
+import { balancingTerms } from '../../../src/client/discovery/balancing-config.js';
 import type { DiscoverOptions } from '../../../src/client/index.js';
-import { fieldsOf } from '../../../src/roll/split.js';
-import { SILENT } from '../../../src/roll/view.js';
-import type { Instance } from '../../../src/types/instance.js';
+import type { Instance } from '../../../src/model/instance.js';
 import { TestTime } from '../../support/client/test-time.js';
 import { instance } from '../../support/instance.js';
 import { deviations, seeded } from './balancers/support.js';

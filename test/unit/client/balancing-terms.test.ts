@@ -1,8 +1,8 @@
 /** Code over settings over defaults; what code says wrongly is refused by name, what settings say wrongly is not heard. */
 import { describe, expect, test } from 'vitest';
-import { balancingTerms, checkBalancing } from '../../../src/client/discovery/terms.js';
+import { SILENT } from '../../../src/catalog/service-view.js';
+import { balancingTerms, checkBalancing } from '../../../src/client/discovery/balancing-config.js';
 import type { BalancingOptions, DiscoverOptions } from '../../../src/client/index.js';
-import { SILENT } from '../../../src/roll/view.js';
 import { errorWith } from '../../support/errors.js';
 
 const resolved = (options: DiscoverOptions, fields: Record<string, string> = {}, policy = '') =>

@@ -1,10 +1,10 @@
 /** What a view does with what it knows: who is picked, who is left out for its faults, and what is said about it. */
 import { describe, expect, test } from 'vitest';
+import { SILENT } from '../../../src/catalog/service-view.js';
 import { Balancing } from '../../../src/client/discovery/balancing.js';
-import { balancingTerms } from '../../../src/client/discovery/terms.js';
+import { balancingTerms } from '../../../src/client/discovery/balancing-config.js';
 import type { DiscoverOptions, HealthEvent, Picked } from '../../../src/client/index.js';
-import { SILENT } from '../../../src/roll/view.js';
-import type { Instance } from '../../../src/types/instance.js';
+import type { Instance } from '../../../src/model/instance.js';
 import { TestTime } from '../../support/client/test-time.js';
 import { collect } from '../../support/collect.js';
 import { instance } from '../../support/instance.js';

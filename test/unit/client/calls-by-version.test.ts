@@ -1,10 +1,10 @@
 /** Goal: of a split service each call is counted for its version and for the share under which it ended, and a new version that fails is told of. */
 import { expect, test } from 'vitest';
+import { SILENT } from '../../../src/catalog/service-view.js';
+import { fieldsOf } from '../../../src/catalog/split.js';
 import { Balancing } from '../../../src/client/discovery/balancing.js';
-import type { Called } from '../../../src/client/discovery/call-book.js';
-import { balancingTerms } from '../../../src/client/discovery/terms.js';
-import { fieldsOf } from '../../../src/roll/split.js';
-import { SILENT } from '../../../src/roll/view.js';
+import { balancingTerms } from '../../../src/client/discovery/balancing-config.js';
+import type { Called } from '../../../src/client/discovery/call-stats-reporter.js';
 import { TestTime } from '../../support/client/test-time.js';
 import { instance } from '../../support/instance.js';
 import { seeded } from './balancers/support.js';

@@ -1,11 +1,11 @@
 /** What those who watch the calls of a view are told: every attempt once, and every one that found nobody. */
 import { expect, test } from 'vitest';
+import { SILENT } from '../../../src/catalog/service-view.js';
 import { Balancing } from '../../../src/client/discovery/balancing.js';
-import { runPicked } from '../../../src/client/discovery/run.js';
-import { balancingTerms } from '../../../src/client/discovery/terms.js';
+import { balancingTerms } from '../../../src/client/discovery/balancing-config.js';
+import { runPicked } from '../../../src/client/discovery/retrying-call.js';
 import type { AcquireOptions, CallEvent, Picked } from '../../../src/client/index.js';
-import { SILENT } from '../../../src/roll/view.js';
-import { RollcallError } from '../../../src/types/errors.js';
+import { RollcallError } from '../../../src/model/errors.js';
 import { firstChoice, settle, TestTime } from '../../support/client/test-time.js';
 import { instance } from '../../support/instance.js';
 import { collectUncaught } from '../../support/uncaught.js';

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { sharedLimit } from '../../../src/client/core/limit.js';
+import { sharedLimit } from '../../../src/client/core/deadline.js';
 import type { Timed } from '../../../src/client/core/operation.js';
 import { Deadlines } from '../../../src/client/core/outbox.js';
 

@@ -1,6 +1,6 @@
 /** Many clients in one process: connections that take long because there are so many are not given up. */
 import { expect, test } from 'vitest';
-import { Dials } from '../../../src/client/core/links.js';
+import { Dials } from '../../../src/client/core/member-connections.js';
 import { A, setUp } from '../../support/client/connection-setup.js';
 
 test('each connection that is being made allows the others some more time, up to a bound', () => {

@@ -1,9 +1,9 @@
 /** Whom a client calls next. */
 import { describe, expect, test } from 'vitest';
 import { Endpoints } from '../../../src/client/core/endpoints.js';
-import { parseEndpoint } from '../../../src/types/address.js';
-import { firstHistory } from '../../../src/types/history.js';
-import { asClusterId } from '../../../src/types/ids.js';
+import { parseEndpoint } from '../../../src/lib/net/address.js';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { asClusterId } from '../../../src/model/ids.js';
 
 const first = { below: () => 0 };
 const longest = { below: (bound: number) => bound - 1 };

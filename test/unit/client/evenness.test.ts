@@ -1,7 +1,7 @@
 /** Goal: members that were started again get clients before the others fail. */
 import { expect, test } from 'vitest';
 import type { Channel } from '../../../src/client/core/channel.js';
-import { isCrowded } from '../../../src/client/core/links.js';
+import { isCrowded } from '../../../src/client/core/member-connections.js';
 
 const usedBy = (clients: number | undefined) =>
   ({

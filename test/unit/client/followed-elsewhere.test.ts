@@ -9,8 +9,8 @@ import type { Leader } from '../../../src/client/index.js';
 import { observeLeaders } from '../../../src/client/recipes/election.js';
 import { NodeValue } from '../../../src/client/value.js';
 import type * as wire from '../../../src/gen/index.js';
+import { RollcallError } from '../../../src/model/errors.js';
 import { NODE_KINDS } from '../../../src/rpc/convert.js';
-import { RollcallError } from '../../../src/types/errors.js';
 import { settle, TestTime } from '../../support/client/test-time.js';
 import { NO_STAT } from '../../support/client/twin-stat.js';
 

@@ -1,5 +1,6 @@
 /** On what the list of a view rests after each piece of news, and how far that can be trusted. */
 import { expect, test } from 'vitest';
+import type { SavedRoll } from '../../../src/client/discovery/disk-cache.js';
 import {
   type Ground,
   type Known,
@@ -8,8 +9,7 @@ import {
   NOTHING_KNOWN,
   next,
   stateOf,
-} from '../../../src/client/discovery/known-roll.js';
-import type { SavedRoll } from '../../../src/client/discovery/saved-rolls.js';
+} from '../../../src/client/discovery/service-cache.js';
 
 const roll = {} as SavedRoll;
 const before = {} as ListBeforeRestore;

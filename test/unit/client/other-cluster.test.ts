@@ -4,9 +4,9 @@
  */
 import { describe, expect, test } from 'vitest';
 import type { WatchEvent } from '../../../src/client/index.js';
+import { firstHistory, type History } from '../../../src/model/cluster-epoch.js';
+import { asClusterId } from '../../../src/model/ids.js';
 import { services } from '../../../src/rpc/definitions.js';
-import { firstHistory, type History } from '../../../src/types/history.js';
-import { asClusterId } from '../../../src/types/ids.js';
 import { A, B, failure, setUp } from '../../support/client/connection-setup.js';
 import { TestLog } from '../../support/client/known-setup.js';
 

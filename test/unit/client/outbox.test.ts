@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { aborted, Operation } from '../../../src/client/core/operation.js';
 import { Outbox } from '../../../src/client/core/outbox.js';
-import { SESSION_WINDOW_SEQS_MAX } from '../../../src/types/limits.js';
+import { SESSION_WINDOW_SEQS_MAX } from '../../../src/model/limits.js';
 
 function operation(isWrite: boolean, bytes = 10): Operation {
   const message = { id: 0, seq: 0, timeoutMs: 0 };

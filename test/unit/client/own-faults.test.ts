@@ -1,10 +1,10 @@
 /** Calls that fail by their caller's own doing or want: they say nothing of the instance. */
 import { describe, expect, test } from 'vitest';
+import { SILENT } from '../../../src/catalog/service-view.js';
 import { Balancing } from '../../../src/client/discovery/balancing.js';
-import { runPicked } from '../../../src/client/discovery/run.js';
-import { balancingTerms } from '../../../src/client/discovery/terms.js';
+import { balancingTerms } from '../../../src/client/discovery/balancing-config.js';
+import { runPicked } from '../../../src/client/discovery/retrying-call.js';
 import type { AcquireOptions } from '../../../src/client/index.js';
-import { SILENT } from '../../../src/roll/view.js';
 import { settle, TestTime } from '../../support/client/test-time.js';
 import { instances, LEAST } from './health/fixtures.js';
 

@@ -1,13 +1,13 @@
 /** Everything that is read as it comes: bounded, one way to end each, and nothing left behind. */
 import { getEventListeners } from 'node:events';
 import { describe, expect, test } from 'vitest';
-import { reader, StateCell } from '../../../src/client/core/states.js';
+import { reader, StateCell } from '../../../src/client/core/observable.js';
 import { TreeWatch } from '../../../src/client/core/watch.js';
 import { followRoll } from '../../../src/client/discovery/catalog.js';
 import type { RollEvent, WatchEvent, WatchOptions } from '../../../src/client/index.js';
 import type * as wire from '../../../src/gen/index.js';
-import { RollcallError } from '../../../src/types/errors.js';
-import { asRevision } from '../../../src/types/ids.js';
+import { RollcallError } from '../../../src/model/errors.js';
+import { asRevision } from '../../../src/model/ids.js';
 import { settle, TestTime } from '../../support/client/test-time.js';
 import { errorWith } from '../../support/errors.js';
 import { instanceNode } from '../../support/instance.js';

@@ -11,10 +11,10 @@ import {
   RollFiles,
   type SavedRoll,
   type SavedSubject,
-} from '../../../src/client/discovery/saved-rolls.js';
-import { SAVED_ROLLS_MAX } from '../../../src/types/client-limits.js';
-import { asRevision } from '../../../src/types/ids.js';
-import type { Instance } from '../../../src/types/instance.js';
+} from '../../../src/client/discovery/disk-cache.js';
+import { SAVED_ROLLS_MAX } from '../../../src/model/client-limits.js';
+import { asRevision } from '../../../src/model/ids.js';
+import type { Instance } from '../../../src/model/instance.js';
 import { instance, instances, newFolder, roll, SUBJECT } from '../../support/client/saved-setup.js';
 
 const textOf = (saved: SavedRoll, subject: SavedSubject = SUBJECT): Buffer =>

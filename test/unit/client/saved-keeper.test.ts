@@ -1,7 +1,7 @@
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { fileName, RollFiles } from '../../../src/client/discovery/saved-rolls.js';
+import { fileName, RollFiles } from '../../../src/client/discovery/disk-cache.js';
 import { keeping, newFolder, roll, SUBJECT, source } from '../../support/client/saved-setup.js';
 import { until } from '../../support/drill.js';
 

@@ -1,10 +1,10 @@
 /** What a view says when its process has stood still, and it is asked before any timer has rung (contract 8). */
 import { expect, test } from 'vitest';
 import { NO_LOG } from '../../../src/client/core/log.js';
-import { CONFIRMATION_MS_MAX, LastHeard } from '../../../src/client/core/stream-link.js';
+import { CONFIRMATION_MS_MAX, LastHeard } from '../../../src/client/core/session-stream.js';
 import { TreeWatch } from '../../../src/client/core/watch.js';
 import { WatchSet } from '../../../src/client/core/watch-set.js';
-import { KnownRoll } from '../../../src/client/discovery/known-roll.js';
+import { KnownRoll } from '../../../src/client/discovery/service-cache.js';
 import { nodes, snapshot } from '../../support/client/known-setup.js';
 import { firstChoice, TestTime } from '../../support/client/test-time.js';
 

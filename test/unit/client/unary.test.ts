@@ -1,8 +1,8 @@
 /** Calls of their own: who is asked next, what may be asked twice, and what a failure says of its effect. */
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type Question, UnaryCalls } from '../../../src/client/core/unary.js';
+import { RollcallError } from '../../../src/model/errors.js';
 import { services } from '../../../src/rpc/definitions.js';
-import { RollcallError } from '../../../src/types/errors.js';
 import { A, B, countListeners, failure, setUp } from '../../support/client/connection-setup.js';
 import { firstChoice, settle } from '../../support/client/test-time.js';
 import {

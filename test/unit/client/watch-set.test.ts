@@ -1,7 +1,7 @@
 /** The watches of one connection: what is said of all of them at once, and of which it is meant. */
 import { expect, test } from 'vitest';
 import { PROBE } from '../../../src/client/core/operation.js';
-import { LastHeard } from '../../../src/client/core/stream-link.js';
+import { LastHeard } from '../../../src/client/core/session-stream.js';
 import { TreeWatch } from '../../../src/client/core/watch.js';
 import { WatchSet } from '../../../src/client/core/watch-set.js';
 import type { WatchEvent } from '../../../src/client/index.js';

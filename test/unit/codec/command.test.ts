@@ -1,6 +1,7 @@
 /** Commands as bytes: they come back equal, and nothing else gets in. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { ByteWriter } from '../../../src/codec/byte-buffer.js';
 import {
   decodeCommand,
   encodeBody,
@@ -9,15 +10,14 @@ import {
   validateBody,
   versionNeeded,
 } from '../../../src/codec/command.js';
-import { ByteWriter } from '../../../src/codec/cursor.js';
-import type { CommandBody, Envelope } from '../../../src/types/command.js';
-import { asMemberId, asSessionId } from '../../../src/types/ids.js';
-import { TRANSACTION_OPERATIONS_MAX } from '../../../src/types/limits.js';
-import { FIRST_VERSION, KNOWN_VERSION } from '../../../src/types/version.js';
+import { FIRST_VERSION, KNOWN_VERSION } from '../../../src/model/cluster-version.js';
+import type { CommandBody, Envelope } from '../../../src/model/command.js';
+import { asMemberId, asSessionId } from '../../../src/model/ids.js';
+import { TRANSACTION_OPERATIONS_MAX } from '../../../src/model/limits.js';
 import { anyBody } from '../../support/codec/command-arbitraries.js';
 import { mentioning } from '../../support/errors.js';
 import { propertyRuns } from '../../support/property-runs.js';
-import { entryBytes, versionOf } from '../../support/tree/driver.js';
+import { entryBytes, versionOf } from '../../support/state/driver.js';
 
 const count = fc.oneof(fc.nat(), fc.maxSafeNat());
 const envelopeFor = (kind: Envelope['kind']): fc.Arbitrary<Envelope> =>

@@ -7,10 +7,10 @@ import {
   instanceUrl,
   servicePath,
 } from '../../../src/codec/instance.js';
-import { addressProblem } from '../../../src/codec/place.js';
-import { asRevision } from '../../../src/types/ids.js';
-import type { InstanceSpec } from '../../../src/types/instance.js';
-import type { NodeStat, Override, TreeNode } from '../../../src/types/node.js';
+import { addressProblem } from '../../../src/codec/instance-address.js';
+import { asRevision } from '../../../src/model/ids.js';
+import type { InstanceSpec } from '../../../src/model/instance.js';
+import type { NodeStat, Override, TreeNode } from '../../../src/model/node.js';
 import { anyName, anyStat } from '../../support/codec/command-arbitraries.js';
 
 const key = fc.string({ maxLength: 10 }).filter((text) => text !== '__proto__');

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { ByteWriter } from '../../../src/codec/cursor.js';
+import { ByteWriter } from '../../../src/codec/byte-buffer.js';
 import { decodeMessage, encodeMessage } from '../../../src/codec/peer.js';
-import type { RaftMessage } from '../../../src/types/message.js';
+import type { RaftMessage } from '../../../src/model/raft-messages.js';
 import { anyMessage } from '../../support/codec/arbitraries.js';
 import { propertyRuns } from '../../support/property-runs.js';
 

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { ByteWriter } from '../../../src/codec/cursor.js';
+import { ByteWriter } from '../../../src/codec/byte-buffer.js';
 import { decodeOutcome, encodeOutcome } from '../../../src/codec/outcome.js';
-import type { Outcome } from '../../../src/types/outcome.js';
+import type { Outcome } from '../../../src/model/outcome.js';
 import { anyOutcome } from '../../support/codec/command-arbitraries.js';
 
 function encoded(outcome: Outcome): Uint8Array {

@@ -11,9 +11,9 @@ import {
   encodeHello,
   estimateBytes,
 } from '../../../src/codec/peer.js';
-import { firstHistory } from '../../../src/types/history.js';
-import { asClusterId, asIndex, asMemberId, asTerm } from '../../../src/types/ids.js';
-import type { PeerHello } from '../../../src/types/peer.js';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { asClusterId, asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
+import type { PeerHello } from '../../../src/model/peer-messages.js';
 import {
   anyForward,
   anyPeerMessage,

@@ -2,8 +2,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeNodeTies, decodeRow, type Row, type StateRow } from '../../../src/codec/row.js';
-import { asMemberId, asRevision, asSessionId } from '../../../src/types/ids.js';
-import { comparePaths, isWithin } from '../../../src/types/path.js';
+import { asMemberId, asRevision, asSessionId } from '../../../src/model/ids.js';
+import { comparePaths, isWithin } from '../../../src/model/path.js';
 import { anyPath } from '../../support/codec/command-arbitraries.js';
 import { anyRow, encodedRow, nodeRow } from '../../support/codec/row-arbitraries.js';
 import { propertyRuns } from '../../support/property-runs.js';

@@ -6,7 +6,7 @@ import {
   NO_SETTINGS,
   SERVICE_POLICIES,
   type ServiceSettings,
-} from '../../../src/types/settings.js';
+} from '../../../src/model/settings.js';
 import { mentioning } from '../../support/errors.js';
 
 const json = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));

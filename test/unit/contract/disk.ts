@@ -1,6 +1,6 @@
 /** What every disk must do; run against the real one and its twin in memory. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Disk } from '../../../src/types/ports.js';
+import type { Disk } from '../../../src/lib/environment.js';
 
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 

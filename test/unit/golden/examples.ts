@@ -3,8 +3,8 @@
  * production code from fixed values.
  */
 
+import { ByteWriter } from '../../../src/codec/byte-buffer.js';
 import { encodeCheckpointMeta } from '../../../src/codec/checkpoint.js';
-import { ByteWriter } from '../../../src/codec/cursor.js';
 import {
   type NodeRow,
   type Row,
@@ -12,14 +12,8 @@ import {
   writeRowKey,
   writeRowValue,
 } from '../../../src/codec/row.js';
-import { openCheckpointStore } from '../../../src/storage/checkpoint-store.js';
-import { writeIdentity } from '../../../src/storage/identity.js';
-import { MemoryDisk } from '../../../src/storage/memory-disk.js';
-import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
-import { encodeStoredMeta } from '../../../src/storage/state-database.js';
-import { openWal } from '../../../src/storage/wal.js';
-import type { CommandBody } from '../../../src/types/command.js';
-import { firstHistory } from '../../../src/types/history.js';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import type { CommandBody } from '../../../src/model/command.js';
 import {
   asClusterId,
   asIndex,
@@ -27,17 +21,23 @@ import {
   asRevision,
   asSessionId,
   asTerm,
-} from '../../../src/types/ids.js';
+} from '../../../src/model/ids.js';
+import { rootOf } from '../../../src/model/namespace.js';
+import { type NodeStat, NULL_DATA } from '../../../src/model/node.js';
 import type {
   CheckpointMeta,
   Configuration,
   HardState,
   SnapshotMeta,
-} from '../../../src/types/log.js';
-import { rootOf } from '../../../src/types/namespace.js';
-import { type NodeStat, NULL_DATA } from '../../../src/types/node.js';
+} from '../../../src/model/raft-log.js';
+import { openCheckpointStore } from '../../../src/storage/checkpoint-store.js';
+import { writeIdentity } from '../../../src/storage/identity.js';
+import { MemoryDisk } from '../../../src/storage/memory-disk.js';
+import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
+import { encodeStoredMeta } from '../../../src/storage/state-database.js';
+import { openWal } from '../../../src/storage/wal.js';
+import { create, entryBytes, remove, set } from '../../support/state/driver.js';
 import { createRandom, runOf } from '../../support/storage/wal-support.js';
-import { create, entryBytes, remove, set } from '../../support/tree/driver.js';
 
 const MEMBER = asMemberId('1111111122222222');
 export const OWNER = { clusterId: asClusterId('c'.repeat(32)), memberId: MEMBER };

@@ -10,18 +10,18 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { decodeCheckpointMeta } from '../../../src/codec/checkpoint.js';
 import { decodeCommand } from '../../../src/codec/command.js';
-import { COMMAND_KINDS } from '../../../src/codec/kinds.js';
+import { COMMAND_KINDS } from '../../../src/codec/command-schemas.js';
+import { decodeConfiguration, encodeConfiguration } from '../../../src/codec/log-batch.js';
 import { decodeRow } from '../../../src/codec/row.js';
-import { decodeConfiguration, encodeConfiguration } from '../../../src/codec/run.js';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { FIRST_VERSION, KNOWN_VERSION, sinceVersion } from '../../../src/model/cluster-version.js';
 import { readIdentity } from '../../../src/storage/identity.js';
 import { scanSegment } from '../../../src/storage/log/scan.js';
 import { MemoryDisk } from '../../../src/storage/memory-disk.js';
 import { decodeStoredMeta } from '../../../src/storage/state-database.js';
 import { openWal } from '../../../src/storage/wal.js';
-import { firstHistory } from '../../../src/types/history.js';
-import { FIRST_VERSION, KNOWN_VERSION, sinceVersion } from '../../../src/types/version.js';
+import { entryBytes } from '../../support/state/driver.js';
 import { createRandom } from '../../support/storage/wal-support.js';
-import { entryBytes } from '../../support/tree/driver.js';
 import {
   BODIES,
   CHECKPOINT,
@@ -108,7 +108,7 @@ test('everything a member writes is among the files, byte for byte', () => {
 /** So many kinds of command had the first release. Members of that build stop at any other. */
 const FIRST_KINDS = 34;
 
-test('a new kind of command names its version in types/version.ts, and has an example in examples.ts', () => {
+test('a new kind of command names its version in model/cluster-version.ts, and has an example in examples.ts', () => {
   const shown = new Set(Object.values(BODIES).map(({ kind }) => kind));
   const newer = COMMAND_KINDS.slice(FIRST_KINDS);
   const isKnown = (version: number) => version > FIRST_VERSION && version <= KNOWN_VERSION;

@@ -1,6 +1,6 @@
 /** Goal: a vote that a member's disk has lost, and others remember, is not given twice. */
 import { expect, test } from 'vitest';
-import { asTerm } from '../../../src/types/ids.js';
+import { asTerm } from '../../../src/model/ids.js';
 import { Cluster } from './support/cluster.js';
 import { answers, send } from './support/thesis.js';
 

@@ -1,10 +1,10 @@
 /** What an installed state does to the log behind it, and to the writes under way. */
 import { describe, expect, it } from 'vitest';
-import { encodeConfiguration } from '../../../src/codec/run.js';
-import { AssertionError } from '../../../src/types/assert.js';
-import { asIndex, asMemberId, asTerm } from '../../../src/types/ids.js';
-import type { SnapshotMeta } from '../../../src/types/log.js';
-import { KNOWN_VERSION } from '../../../src/types/version.js';
+import { encodeConfiguration } from '../../../src/codec/log-batch.js';
+import { AssertionError } from '../../../src/lib/assert.js';
+import { KNOWN_VERSION } from '../../../src/model/cluster-version.js';
+import { asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
+import type { SnapshotMeta } from '../../../src/model/raft-log.js';
 import { configurationOf } from '../../support/raft/entries.js';
 import { Cluster } from './support/cluster.js';
 import { forge } from './support/forge.js';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { asIndex, asTerm } from '../../../src/model/ids.js';
 import { configurationRun } from '../../../src/raft/log.js';
 import { ConfigurationHistory, changedMember } from '../../../src/raft/membership.js';
-import { asIndex, asTerm } from '../../../src/types/ids.js';
 import { configurationOf, idOf } from '../../support/raft/entries.js';
 
 describe('a change of membership', () => {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import { asIndex } from '../../../src/model/ids.js';
 import { Inflights, Progress } from '../../../src/raft/progress.js';
-import { asIndex } from '../../../src/types/ids.js';
 
 const LIMITS = { inflightAppendsMax: 3, inflightBytesMax: 100 };
 

@@ -5,9 +5,9 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import type { Random } from '../../../src/lib/environment.js';
+import type { RaftMessage } from '../../../src/model/raft-messages.js';
 import { describeConfiguration } from '../../../src/raft/describe.js';
-import type { RaftMessage } from '../../../src/types/message.js';
-import type { Random } from '../../../src/types/ports.js';
 import { propertyRuns } from '../../support/property-runs.js';
 import { batchOf, configurationOf } from '../../support/raft/entries.js';
 import { Cluster } from './support/cluster.js';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { asIndex } from '../../../src/model/ids.js';
+import { RAFT_FORWARDED_READS_MAX, RAFT_READS_PENDING_MAX } from '../../../src/model/limits.js';
 import { ForwardedReads, ReadRounds } from '../../../src/raft/reads.js';
-import { asIndex } from '../../../src/types/ids.js';
-import { RAFT_FORWARDED_READS_MAX, RAFT_READS_PENDING_MAX } from '../../../src/types/limits.js';
 
 const ticket = (id: number) => ({ from: undefined, id });
 

@@ -1,10 +1,10 @@
 /** Each clever routine beside a slow and obvious one, over random inputs. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { asIndex, asTerm } from '../../../src/model/ids.js';
+import type { Run } from '../../../src/model/raft-log.js';
 import { headOf, RaftLog, sliceRun } from '../../../src/raft/log.js';
 import { quorumValue, voteResult } from '../../../src/raft/membership.js';
-import { asIndex, asTerm } from '../../../src/types/ids.js';
-import type { Run } from '../../../src/types/log.js';
 import { entriesOf, idOf, type PlainEntry, runOf } from '../../support/raft/entries.js';
 
 describe('the value of a quorum', () => {

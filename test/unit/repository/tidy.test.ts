@@ -41,7 +41,7 @@ const ENTRIES = [
   'src/integrations/metrics/index.ts',
   'src/integrations/opentelemetry/index.ts',
   'src/cli/demo/web-server.ts',
-  'src/page/main.tsx',
+  'src/ui/main.tsx',
 ];
 /** Ports have a twin in memory that only tests use. */
 const TWIN = /^src\/\w+\/memory-[\w-]+\.ts$/;
@@ -98,7 +98,7 @@ describe('the repository', () => {
 
   test('decides in one place which instances are UP', () => {
     expect(over(src, belowSrc(routingProblems))).toEqual([]);
-    expect(routingProblems('doors/dns/zone.ts', "state === 'UP'")).toHaveLength(1);
+    expect(routingProblems('protocols/dns/zone.ts', "state === 'UP'")).toHaveLength(1);
   });
 
   test('does not use the system clock in protocol adapters', () => {
@@ -213,17 +213,17 @@ describe('the checks', () => {
 
   test.each([
     ['tree/apply.ts', "import { z } from '../raft/node.js';"],
-    ['types/ids.ts', "import { z } from '../codec/run.js';"],
+    ['model/ids.ts', "import { z } from '../codec/run.js';"],
     ['raft/node.ts', "import fs from 'node:fs';"],
     ['server/member.ts', "import { z } from '../doors/grpc/server.js';"],
     ['server/member.ts', "import { z } from '../client/index.js';"],
     ['server/service.ts', "import type { z } from './clients/connection.js';"],
     ['server/watches/watch.ts', "import type { z } from '../clients/connection.js';"],
     ['server/leader/leading.ts', "import type { z } from '../core.js';"],
-    ['doors/http/server.ts', "import { z } from '../grpc/server.js';"],
+    ['protocols/http/server.ts', "import { z } from '../grpc/server.js';"],
     ['doors/without-a-line/server.ts', "import { z } from '../grpc/server.js';"],
-    ['doors/http/server.ts', "import { z } from '../../server/metrics/metrics.js';"],
-    ['doors/http/server.ts', "import type { z } from '../../server/core.js';"],
+    ['protocols/http/server.ts', "import { z } from '../../server/metrics/metrics.js';"],
+    ['protocols/http/server.ts', "import type { z } from '../../server/core.js';"],
     ['client/index.ts', "import type { z } from '../server/service.js';"],
     ['client/index.ts', "import { Level } from 'level';"],
     ['cli/commands/status.ts', "import { z } from '../../server/main.js';"],
@@ -234,8 +234,8 @@ describe('the checks', () => {
   });
 
   test.each([
-    ['doors/http/server.ts', "import type { z } from '../../server/metrics/metrics.js';"],
-    ['doors/http/server.ts', "import { serve } from '@hono/node-server';"],
+    ['protocols/http/server.ts', "import type { z } from '../../server/metrics/metrics.js';"],
+    ['protocols/http/server.ts', "import { serve } from '@hono/node-server';"],
     ['storage/log.ts', "import { open } from 'node:fs/promises';"],
     ['client/balancers/p2c.ts', "import { z } from './balancer.js';"],
   ])('%s may: %s', (path, source) => {
@@ -275,7 +275,7 @@ describe('the checks', () => {
   test.each(["import { systemTime } from '../time/system.js';", 'Date.now()', 'performance.now()'])(
     'a protocol adapter may not contain %s',
     (source) => {
-      expect(clockProblems('doors/ports.ts', source)).toHaveLength(1);
+      expect(clockProblems('protocols/environment.ts', source)).toHaveLength(1);
       expect(clockProblems('server/main.ts', source)).toEqual([]);
     },
   );
@@ -345,10 +345,10 @@ describe('the checks', () => {
   });
 
   test('a file that a document names must be there', () => {
-    const exists = (name: string) => 'src/roll/view.ts'.endsWith(name);
-    expect(namedFileProblems('a.md', '`roll/view.ts` `view.ts` `gone.ts`', exists)).toEqual([
-      'a.md: names gone.ts, which is not there',
-    ]);
+    const exists = (name: string) => 'src/catalog/service-view.ts'.endsWith(name);
+    expect(
+      namedFileProblems('a.md', '`catalog/service-view.ts` `view.ts` `gone.ts`', exists),
+    ).toEqual(['a.md: names gone.ts, which is not there']);
   });
 
   test('documents need a title, and their links a target', () => {

@@ -1,4 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import { ERROR_CODES, RollcallError } from '../../../src/model/errors.js';
+import type { EventBatch } from '../../../src/model/event.js';
+import { asRevision, asSessionId } from '../../../src/model/ids.js';
+import type { NodeStat, TreeNode } from '../../../src/model/node.js';
 import {
   eventsFrom,
   eventsMessage,
@@ -11,10 +15,6 @@ import {
 } from '../../../src/rpc/convert.js';
 import { codec } from '../../../src/rpc/definitions.js';
 import { errorDetail, errorFrom } from '../../../src/rpc/failure.js';
-import { ERROR_CODES, RollcallError } from '../../../src/types/errors.js';
-import type { EventBatch } from '../../../src/types/event.js';
-import { asRevision, asSessionId } from '../../../src/types/ids.js';
-import type { NodeStat, TreeNode } from '../../../src/types/node.js';
 import { instance } from '../../support/instance.js';
 
 const stat: NodeStat = {

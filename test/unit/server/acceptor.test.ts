@@ -1,9 +1,9 @@
 /** The leader takes every member's requests in the order of their numbers, each once. */
 import { describe, expect, it } from 'vitest';
+import { EARLY_FORWARDS_BYTES_MAX } from '../../../src/model/limits.js';
+import type { Forward } from '../../../src/model/peer-messages.js';
+import type { EntryBatch } from '../../../src/model/raft-log.js';
 import { Acceptor } from '../../../src/server/writes/forwarding.js';
-import { EARLY_FORWARDS_BYTES_MAX } from '../../../src/types/limits.js';
-import type { EntryBatch } from '../../../src/types/log.js';
-import type { Forward } from '../../../src/types/peer.js';
 import { OTHER } from './support.js';
 
 /** Entries of one byte that are their numbers. */

@@ -1,14 +1,14 @@
 /** Where an answer stands among the events and snapshots of its connection: never ahead of older ones (W7). */
 
 import { describe, expect, it } from 'vitest';
+import { asIndex } from '../../../src/model/ids.js';
+import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/model/limits.js';
+import { RollCounts } from '../../../src/server/clients/instance-counts.js';
 import { Reads, Rounds } from '../../../src/server/clients/reads.js';
-import { RollCounts } from '../../../src/server/clients/roll-counts.js';
 import { RoutingIndex } from '../../../src/server/clients/routing-index.js';
 import type { WatchStart } from '../../../src/server/service.js';
-import { asIndex } from '../../../src/types/ids.js';
-import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/types/limits.js';
+import { create } from '../../support/state/driver.js';
 import { healthOf } from '../../support/summary.js';
-import { create } from '../../support/tree/driver.js';
 import { openGate } from './open-gate.js';
 import { loneConnection, rev, Solo, shortly, type TestClient } from './support.js';
 import { Setting } from './watch-setting.js';

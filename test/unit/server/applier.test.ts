@@ -1,8 +1,8 @@
 /** What a member notes of the runs that it applies. */
 import { expect, test } from 'vitest';
+import { asIndex, asTerm } from '../../../src/model/ids.js';
 import { Applier, type ApplierPorts } from '../../../src/server/replica/applier.js';
-import { Tree } from '../../../src/tree/tree.js';
-import { asIndex, asTerm } from '../../../src/types/ids.js';
+import { Tree } from '../../../src/state/state-machine.js';
 
 test('time does not go back when the first run behind a fetched state has no time of its own', () => {
   const tree = new Tree();

@@ -1,9 +1,9 @@
 /** Goal: every member knows the error rate of a service in the whole cluster, in bounded space. */
 import { expect, test } from 'vitest';
+import { asMemberId } from '../../../src/model/ids.js';
+import { CALL_COUNTS_SHARED_MAX } from '../../../src/model/limits.js';
+import type { CallCount, MemberStatus } from '../../../src/model/peer-messages.js';
 import { ClusterCallCounts } from '../../../src/server/clients/call-counts.js';
-import { asMemberId } from '../../../src/types/ids.js';
-import { CALL_COUNTS_SHARED_MAX } from '../../../src/types/limits.js';
-import type { CallCount, MemberStatus } from '../../../src/types/peer.js';
 
 const PEER = asMemberId('00000000000000bb');
 

@@ -2,11 +2,11 @@
 import { createHash } from 'node:crypto';
 import { expect, test, vi } from 'vitest';
 import { tokenText } from '../../../src/codec/token.js';
-import type { GrpcContext } from '../../../src/doors/grpc/context.js';
-import { named } from '../../../src/doors/grpc/guarded.js';
+import type { Rule } from '../../../src/model/access.js';
+import { named } from '../../../src/protocols/grpc/auth-interceptor.js';
+import type { GrpcContext } from '../../../src/protocols/grpc/context.js';
+import { Bearers } from '../../../src/security/auth/token-authenticator.js';
 import type { Core } from '../../../src/server/core.js';
-import { Bearers } from '../../../src/trust/bearers.js';
-import type { Rule } from '../../../src/types/access.js';
 import { Trio } from './trio.js';
 
 const SECRET = 's'.repeat(43);

@@ -4,13 +4,13 @@
  */
 
 import { expect, test } from 'vitest';
+import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { Checkpointer } from '../../../src/server/replica/checkpointer.js';
 import { DEFAULT_TUNING, type Tuning } from '../../../src/server/tuning.js';
 import { openCheckpointStore } from '../../../src/storage/checkpoint-store.js';
 import { MemoryDisk } from '../../../src/storage/memory-disk.js';
 import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
 import type { LogStore } from '../../../src/storage/wal.js';
-import { systemTime } from '../../../src/time/system.js';
 import type { CheckpointChunk } from '../../../src/transport/transport.js';
 import { Solo } from './support.js';
 

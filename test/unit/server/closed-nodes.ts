@@ -1,10 +1,11 @@
 /** A member with open nodes and one that only Ann may see, and clients of several identities. */
+
+import type { AclEntry } from '../../../src/model/node.js';
 import type { Query } from '../../../src/server/query.js';
 import type { Delivery } from '../../../src/server/service.js';
-import { NodeEvent } from '../../../src/tree/node-event.js';
-import type { AclEntry } from '../../../src/types/node.js';
+import { NodeEvent } from '../../../src/state/node-event.js';
 import { eventWith } from '../../support/event-with.js';
-import { bytes, create } from '../../support/tree/driver.js';
+import { bytes, create } from '../../support/state/driver.js';
 import { rev, Solo, TestClient } from './support.js';
 
 export const ALL = 31;

@@ -1,7 +1,7 @@
 /** Access lists at reads: what may not be read is refused when asked for by name, and left out of lists. */
 import { describe, expect, it } from 'vitest';
 import type { Query } from '../../../src/server/query.js';
-import { create, register } from '../../support/tree/driver.js';
+import { create, register } from '../../support/state/driver.js';
 import { ANN, ask, begin, everything, join, onlyAnn, setAcl } from './closed-nodes.js';
 
 describe('a read', () => {

@@ -1,8 +1,8 @@
 /** Goal: who differs from a majority is told so, nobody else, and what no majority decides is a split. */
 import { describe, expect, it } from 'vitest';
+import { asMemberId, asRevision } from '../../../src/model/ids.js';
+import { DIGEST_MARKS_KEPT, DIGEST_SPLIT_MS } from '../../../src/model/limits.js';
 import { Comparison } from '../../../src/server/integrity/integrity.js';
-import { asMemberId, asRevision } from '../../../src/types/ids.js';
-import { DIGEST_MARKS_KEPT, DIGEST_SPLIT_MS } from '../../../src/types/limits.js';
 
 const [A, B, C, D, E] = ['a', 'b', 'c', 'd', 'e'].map((name) => asMemberId(name.repeat(16)));
 const rev = asRevision;

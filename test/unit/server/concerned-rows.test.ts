@@ -2,13 +2,13 @@
  * Goal: a restore that reads only the rows that it may change leaves the same state as one that reads all of them.
  */
 import { expect, test } from 'vitest';
-import { ConcernedRows } from '../../../src/server/recover/restore.js';
-import { digestWithPart } from '../../../src/tree/tracked.js';
-import { Tree } from '../../../src/tree/tree.js';
-import { asRevision, asTerm } from '../../../src/types/ids.js';
-import type { CheckpointRow } from '../../../src/types/log.js';
+import { asRevision, asTerm } from '../../../src/model/ids.js';
+import type { CheckpointRow } from '../../../src/model/raft-log.js';
+import { ConcernedRows } from '../../../src/server/disaster-recovery/restore.js';
+import { digestWithPart } from '../../../src/state/dirty-tracking.js';
+import { Tree } from '../../../src/state/state-machine.js';
 import { drivenState } from '../../support/backup.js';
-import { create, type Driver } from '../../support/tree/driver.js';
+import { create, type Driver } from '../../support/state/driver.js';
 
 const SLICE_ROWS = 3;
 

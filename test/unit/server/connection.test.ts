@@ -1,12 +1,12 @@
 /** One connection: what leaves it, in which order, and what waits when it is full (contract C5, W10). */
 import { describe, expect, it } from 'vitest';
+import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/model/limits.js';
 import {
   type ClientConnection,
   notApplied,
   type Slot,
 } from '../../../src/server/clients/connection.js';
 import type { Delivery, ReadRequest } from '../../../src/server/service.js';
-import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/types/limits.js';
 import { loneConnection, rev } from './support.js';
 
 const FULL = ATTACHMENT_UNSENT_BYTES_MAX + 1;

@@ -1,12 +1,12 @@
 /** What a connection sees of one member: order, limits, touches and staleness, over the whole core. */
 import { describe, expect, it } from 'vitest';
-import { asTerm } from '../../../src/types/ids.js';
+import { asTerm } from '../../../src/model/ids.js';
 import {
   ATTACHMENT_REQUESTS_MAX,
   ATTACHMENT_UNSENT_BYTES_MAX,
   PENDING_BYTES_MAX,
-} from '../../../src/types/limits.js';
-import { create, Driver, remove, set } from '../../support/tree/driver.js';
+} from '../../../src/model/limits.js';
+import { create, Driver, remove, set } from '../../support/state/driver.js';
 import { OTHER_VOTER, SELF, Solo, VOTER } from './support.js';
 
 /** What another member applied, up to a request of this one. */

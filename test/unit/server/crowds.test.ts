@@ -3,11 +3,11 @@
  * between, nobody is left out, and each is told in order.
  */
 import { expect, test } from 'vitest';
+import { SLICE_MS_MAX, WATCHES_TOLD_AT_ONCE_MAX } from '../../../src/model/limits.js';
 import { Flushing } from '../../../src/server/clients/clients.js';
 import { ClientConnection } from '../../../src/server/clients/connection.js';
 import { WatchHub } from '../../../src/server/watches/watch-hub.js';
-import { SLICE_MS_MAX, WATCHES_TOLD_AT_ONCE_MAX } from '../../../src/types/limits.js';
-import { create, Driver, set } from '../../support/tree/driver.js';
+import { create, Driver, set } from '../../support/state/driver.js';
 
 /** What it costs to tell one watch. */
 const EACH_MS = 0.001;

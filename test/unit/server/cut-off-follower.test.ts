@@ -3,7 +3,7 @@
  * it must not, and when.
  */
 import { describe, expect, it } from 'vitest';
-import { create } from '../../support/tree/driver.js';
+import { create } from '../../support/state/driver.js';
 import { rev, type TestClient } from './support.js';
 import { Trio } from './trio.js';
 

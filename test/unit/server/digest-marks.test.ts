@@ -1,13 +1,13 @@
 /** Goal: marks come often enough to find damage soon, and not for nothing. */
 import { beforeEach, expect, it } from 'vitest';
 import { decodeCommand } from '../../../src/codec/command.js';
-import { DigestMarks } from '../../../src/server/integrity/integrity.js';
 import {
   DIGEST_MARK_MS,
   DIGEST_MARK_REVISIONS,
   DIGEST_MARK_SOON_MS,
-} from '../../../src/types/limits.js';
-import type { EntryBatch } from '../../../src/types/log.js';
+} from '../../../src/model/limits.js';
+import type { EntryBatch } from '../../../src/model/raft-log.js';
+import { DigestMarks } from '../../../src/server/integrity/integrity.js';
 import { SELF } from './support.js';
 
 let marks: DigestMarks;

@@ -1,6 +1,6 @@
 /** Goal: whoever writes without end waits for himself, and others pass; each connection's changes keep their order. */
 import { expect, it } from 'vitest';
-import { create, set } from '../../support/tree/driver.js';
+import { create, set } from '../../support/state/driver.js';
 import { Solo, type TestClient } from './support.js';
 
 const LARGE = 'x'.repeat(900_000);

@@ -4,9 +4,9 @@
  * The examples stand in tables over the kinds themselves: one without an example does not compile, so nothing new is left out.
  */
 import { describe, expect, it } from 'vitest';
+import type { CommandBody } from '../../../src/model/command.js';
+import { asRevision, asSessionId, asTerm } from '../../../src/model/ids.js';
 import type { Query } from '../../../src/server/query.js';
-import type { CommandBody } from '../../../src/types/command.js';
-import { asRevision, asSessionId, asTerm } from '../../../src/types/ids.js';
 import {
   bytes,
   create,
@@ -16,7 +16,7 @@ import {
   secretHash,
   set,
   setQuota,
-} from '../../support/tree/driver.js';
+} from '../../support/state/driver.js';
 import { Solo, type TestClient } from './support.js';
 
 type Examples<Each, Key extends keyof Each> = {

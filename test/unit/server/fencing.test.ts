@@ -1,10 +1,10 @@
 /** Goal: a member that is fenced begins anew, but not for ever; and the lead goes to somebody who can take it. */
 import { expect, it } from 'vitest';
+import { asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
+import { FENCINGS_MAX, FENCINGS_WINDOW_MS } from '../../../src/model/limits.js';
+import type { MemberStatus } from '../../../src/model/peer-messages.js';
 import { FencingLimit } from '../../../src/server/integrity/integrity.js';
 import { Peers } from '../../../src/server/peers.js';
-import { asIndex, asMemberId, asTerm } from '../../../src/types/ids.js';
-import { FENCINGS_MAX, FENCINGS_WINDOW_MS } from '../../../src/types/limits.js';
-import type { MemberStatus } from '../../../src/types/peer.js';
 
 it('allows some fencings within the window, and counts only those', () => {
   const limit = new FencingLimit();

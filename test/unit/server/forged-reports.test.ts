@@ -1,21 +1,21 @@
-/** Goal: one forged reporter has exactly the effect on a rollout that docs/rollouts.md states. */
+/** Goal: one forged reporter has exactly the effect on a rollout that docs/guides/rollouts.md states. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { nextOf, rolloutFields } from '../../../src/catalog/rollout.js';
+import { stageOf } from '../../../src/catalog/split.js';
 import { encodeSettings } from '../../../src/codec/settings.js';
-import { nextOf, rolloutFields } from '../../../src/roll/rollout.js';
-import { stageOf } from '../../../src/roll/split.js';
-import { Calls, Reporter } from '../../../src/server/clients/calls.js';
+import type { Fared } from '../../../src/model/call-stats.js';
+import { NO_SETTINGS } from '../../../src/model/settings.js';
+import { Calls, Reporter } from '../../../src/server/clients/call-stats.js';
 import { Speaker } from '../../../src/server/clients/connection.js';
-import { Gate } from '../../../src/server/clients/gate.js';
-import type { Fared } from '../../../src/types/calls.js';
-import { NO_SETTINGS } from '../../../src/types/settings.js';
+import { Gate } from '../../../src/server/clients/read-authorizer.js';
 import { calls, EVERY_MS, START } from '../../support/rollouts.js';
-import { register, set } from '../../support/tree/driver.js';
-import { enforced, holder, ROOT_USER } from '../../support/tree/guarded.js';
+import { register, set } from '../../support/state/driver.js';
+import { enforced, holder, ROOT_USER } from '../../support/state/guarded.js';
 
 const HONEST = [0, 1, 3];
 
-const ROWS = readFileSync(new URL('../../../docs/rollouts.md', import.meta.url), 'utf8')
+const ROWS = readFileSync(new URL('../../../docs/guides/rollouts.md', import.meta.url), 'utf8')
   .split('\n')
   .filter((line) => /^\| (failure|success) /.test(line))
   .map((line) =>

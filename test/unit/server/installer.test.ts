@@ -1,11 +1,11 @@
 /** Fetching the state of another member: how far it has come. */
 import { expect, test } from 'vitest';
 import { encodeCheckpointMeta, encodeRows } from '../../../src/codec/checkpoint.js';
+import { RollcallError } from '../../../src/model/errors.js';
+import { asIndex, asTerm } from '../../../src/model/ids.js';
 import { Installer, type InstallerOptions } from '../../../src/server/replica/recovery.js';
 import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
 import type { CheckpointChunk } from '../../../src/transport/transport.js';
-import { RollcallError } from '../../../src/types/errors.js';
-import { asIndex, asTerm } from '../../../src/types/ids.js';
 import { memberId } from '../../support/contract/transport.js';
 
 const SNAPSHOT = {

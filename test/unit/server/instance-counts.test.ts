@@ -1,8 +1,8 @@
 /** Goal: a scrape of a full roll counts every instance and holds up nothing else that the member has to do. */
 import { expect, test } from 'vitest';
-import { countInstances } from '../../../src/server/metrics/reading.js';
-import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../../../src/types/limits.js';
-import { bytes, Driver, register } from '../../support/tree/driver.js';
+import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../../../src/model/limits.js';
+import { countInstances } from '../../../src/server/metrics/scrape-snapshot.js';
+import { bytes, Driver, register } from '../../support/state/driver.js';
 
 const OTHERS = 20;
 const MANY = 2 * INSTANCES_COUNTED_AT_ONCE_MAX + 7;

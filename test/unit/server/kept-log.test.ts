@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { asIndex, asTerm } from '../../../src/model/ids.js';
+import type { SnapshotMeta } from '../../../src/model/raft-log.js';
 import { KeptLog } from '../../../src/server/replica/checkpointer.js';
-import { asIndex, asTerm } from '../../../src/types/ids.js';
-import type { SnapshotMeta } from '../../../src/types/log.js';
 
 const KEPT_BYTES = 1_000;
 

@@ -1,9 +1,9 @@
 /** Who is behind a connection may be said late: it holds from the next request on, and for open watches. */
 import { describe, expect, it } from 'vitest';
 import { identitiesProblem } from '../../../src/codec/command.js';
-import { IDENTITIES_MAX, TEXT_BYTES_MAX } from '../../../src/types/limits.js';
+import { IDENTITIES_MAX, TEXT_BYTES_MAX } from '../../../src/model/limits.js';
 import { mentioning } from '../../support/errors.js';
-import { set } from '../../support/tree/driver.js';
+import { set } from '../../support/state/driver.js';
 import { ANN, begin, everything, join } from './closed-nodes.js';
 
 describe('whoever says who they are', () => {

@@ -1,13 +1,13 @@
 /** What only a leader does: ending sessions, each after a quorum round that began past its deadline (contract S4, S5). */
 import { describe, expect, it } from 'vitest';
 import { decodeCommand } from '../../../src/codec/command.js';
+import type { CommandBody } from '../../../src/model/command.js';
+import { asIndex, asTerm, type MemberId, type SessionId } from '../../../src/model/ids.js';
+import type { PeerMessage } from '../../../src/model/peer-messages.js';
+import type { EntryBatch } from '../../../src/model/raft-log.js';
 import { Rounds } from '../../../src/server/clients/reads.js';
 import { Leading } from '../../../src/server/leader/leading.js';
-import type { CommandBody } from '../../../src/types/command.js';
-import { asIndex, asTerm, type MemberId, type SessionId } from '../../../src/types/ids.js';
-import type { EntryBatch } from '../../../src/types/log.js';
-import type { PeerMessage } from '../../../src/types/peer.js';
-import { create, Driver } from '../../support/tree/driver.js';
+import { create, Driver } from '../../support/state/driver.js';
 import { OTHER, SELF } from './support.js';
 
 class Setting {

@@ -1,7 +1,7 @@
 /** Whom a member looks for, and where, while a newcomer stands in the place of the dead member that it replaces. */
 import { expect, test } from 'vitest';
+import { asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
 import { Peers } from '../../../src/server/peers.js';
-import { asIndex, asMemberId, asTerm } from '../../../src/types/ids.js';
 
 const member = (id: string, peerAddress: string) => ({ id: asMemberId(id), name: id, peerAddress });
 const [r1, dead, r3] = [member('r1', 'one:1'), member('dead', 'two:1'), member('r3', 'three:1')];

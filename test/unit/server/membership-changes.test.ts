@@ -1,10 +1,10 @@
 /** Goal: the leader takes nobody for dead whom it could not have heard. Method: its part alone, under a clock by hand. */
 import { expect, test } from 'vitest';
+import { asMemberId } from '../../../src/model/ids.js';
+import type { MembershipRequest } from '../../../src/model/membership.js';
+import type { MembershipReply } from '../../../src/model/peer-messages.js';
+import type { Configuration, ConfiguredMember } from '../../../src/model/raft-log.js';
 import { type ChangesPorts, MemberChanges } from '../../../src/server/membership/changes.js';
-import { asMemberId } from '../../../src/types/ids.js';
-import type { Configuration, ConfiguredMember } from '../../../src/types/log.js';
-import type { MembershipRequest } from '../../../src/types/membership.js';
-import type { MembershipReply } from '../../../src/types/peer.js';
 
 const member = (name: string, id = name): ConfiguredMember => ({
   id: asMemberId(id),

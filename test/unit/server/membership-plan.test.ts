@@ -1,5 +1,8 @@
 /** What the leader decides about the members, case by case. */
 import { expect, test } from 'vitest';
+import { asMemberId } from '../../../src/model/ids.js';
+import { LEARNERS_MAX } from '../../../src/model/limits.js';
+import type { Configuration, ConfiguredMember } from '../../../src/model/raft-log.js';
 import {
   type Cluster,
   planAct,
@@ -7,9 +10,6 @@ import {
   planOwn,
   planVoters,
 } from '../../../src/server/membership/plan.js';
-import { asMemberId } from '../../../src/types/ids.js';
-import { LEARNERS_MAX } from '../../../src/types/limits.js';
-import type { Configuration, ConfiguredMember } from '../../../src/types/log.js';
 import { mentioning } from '../../support/errors.js';
 
 const member = (name: string, life = 1): ConfiguredMember => ({

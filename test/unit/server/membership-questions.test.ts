@@ -1,13 +1,13 @@
 /** Goal: what somebody asks about the members costs nobody a link or a process. Method: the questions alone. */
 import { expect, test } from 'vitest';
-import { MemberQuestions, type QuestionsPorts } from '../../../src/server/membership/changes.js';
-import { Peers } from '../../../src/server/peers.js';
-import { asMemberId } from '../../../src/types/ids.js';
+import { asMemberId } from '../../../src/model/ids.js';
 import {
   done,
   type MembershipAnswer,
   type MembershipRequest,
-} from '../../../src/types/membership.js';
+} from '../../../src/model/membership.js';
+import { MemberQuestions, type QuestionsPorts } from '../../../src/server/membership/changes.js';
+import { Peers } from '../../../src/server/peers.js';
 
 const long = 'x'.repeat(600);
 const self = { self: asMemberId('r2'), boot: 1 };

@@ -183,7 +183,7 @@ async function listed(): Promise<string[]> {
 }
 
 test('the document lists every metric, with what it says, and no other', async () => {
-  const text = readFileSync(new URL('../../../docs/metrics.md', import.meta.url), 'utf8');
+  const text = readFileSync(new URL('../../../docs/reference/metrics.md', import.meta.url), 'utf8');
   const rows = text.split('\n').filter((line) => line.startsWith('| `rollcall_'));
   expect(rows.sort()).toEqual((await listed()).sort());
 });

@@ -1,11 +1,11 @@
 /** What a client of a namespace may do, drawn; and what it saw, so that it can be compared with what another saw. */
 import fc from 'fast-check';
+import type { CommandBody, TreeOperation } from '../../../src/model/command.js';
+import type { NameList } from '../../../src/model/node.js';
+import type { SessionInfo } from '../../../src/model/session.js';
 import type { Query } from '../../../src/server/query.js';
 import type { WatchScope } from '../../../src/server/service.js';
-import type { CommandBody, TreeOperation } from '../../../src/types/command.js';
-import type { NameList } from '../../../src/types/node.js';
-import type { SessionInfo } from '../../../src/types/session.js';
-import { bytes, create, register, remove, set, setQuota } from '../../support/tree/driver.js';
+import { bytes, create, register, remove, set, setQuota } from '../../support/state/driver.js';
 import type { TestClient } from './support.js';
 
 export type Act =

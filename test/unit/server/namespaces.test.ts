@@ -1,10 +1,10 @@
 /** Namespaces at a member: each client sees what it would see alone, and nothing tells it that there are others. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import type { Rule } from '../../../src/model/access.js';
+import type { CommandBody } from '../../../src/model/command.js';
 import type { AttachOptions } from '../../../src/server/service.js';
-import type { Rule } from '../../../src/types/access.js';
-import type { CommandBody } from '../../../src/types/command.js';
-import { bytes, create, register, set, setQuota } from '../../support/tree/driver.js';
+import { bytes, create, register, set, setQuota } from '../../support/state/driver.js';
 import { type Act, act, perform, seenBy } from './namespace-acts.js';
 import { Solo, type TestClient } from './support.js';
 

@@ -2,10 +2,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeCommand, encodeBody } from '../../../src/codec/command.js';
+import { FIRST_VERSION } from '../../../src/model/cluster-version.js';
+import { NO_SESSION } from '../../../src/model/ids.js';
 import { type NumberedBatch, OriginQueue } from '../../../src/server/writes/forwarding.js';
-import { NO_SESSION } from '../../../src/types/ids.js';
-import { FIRST_VERSION } from '../../../src/types/version.js';
-import { create } from '../../support/tree/driver.js';
+import { create } from '../../support/state/driver.js';
 import { loneConnection, SELF } from './support.js';
 
 const ALL = Number.POSITIVE_INFINITY;

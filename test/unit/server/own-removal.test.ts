@@ -1,6 +1,6 @@
 /** A leader that is removed answers whoever asked for it, also the one to whom it hands over. */
 import { expect, test } from 'vitest';
-import type { MembershipAnswer } from '../../../src/types/membership.js';
+import type { MembershipAnswer } from '../../../src/model/membership.js';
 import { Trio } from './trio.js';
 
 test.each([0, 1])('follower %i hears that the leader was removed, as it had asked', (i) => {

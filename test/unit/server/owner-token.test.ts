@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { writeOwnerToken } from '../../../src/server/folder.js';
+import { writeOwnerToken } from '../../../src/server/data-dir.js';
 
 test('a member serves without the token of its directory where that cannot be written', async () => {
   const logged: object[] = [];

@@ -1,7 +1,7 @@
 /** A watch among other requests of a connection that are all under way (contract C5, W10). */
 import { expect, it } from 'vitest';
-import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/types/limits.js';
-import { create } from '../../support/tree/driver.js';
+import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/model/limits.js';
+import { create } from '../../support/state/driver.js';
 import { Solo, shortly } from './support.js';
 
 it.each([

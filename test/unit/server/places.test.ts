@@ -1,6 +1,6 @@
 /** Sessions and watches are shared: one caller's token cannot take all of them, and no session is ended for another. */
 import { describe, expect, it } from 'vitest';
-import type { Rule } from '../../../src/types/access.js';
+import type { Rule } from '../../../src/model/access.js';
 import { Solo } from './support.js';
 
 const LIMIT = 100;

@@ -2,10 +2,8 @@
 
 import { describe, expect, it } from 'vitest';
 import { encodeInstance } from '../../../src/codec/instance.js';
-import { evaluate } from '../../../src/server/clients/queries.js';
-import type { Answer, Query } from '../../../src/server/query.js';
-import type { CommandBody } from '../../../src/types/command.js';
-import { asTerm } from '../../../src/types/ids.js';
+import type { CommandBody } from '../../../src/model/command.js';
+import { asTerm } from '../../../src/model/ids.js';
 import {
   NODE_DATA_BYTES_MAX,
   PAGE_BYTES_MAX,
@@ -13,11 +11,12 @@ import {
   POINT_READS_MAX,
   SUSPECT_TIMEOUT_MS_DEFAULT,
   WHOLE_ANSWER_BYTES_MAX,
-} from '../../../src/types/limits.js';
-import { rootOf } from '../../../src/types/namespace.js';
+} from '../../../src/model/limits.js';
+import { rootOf } from '../../../src/model/namespace.js';
+import { evaluate } from '../../../src/server/clients/queries.js';
+import type { Answer, Query } from '../../../src/server/query.js';
 import { spec } from '../../support/instance.js';
 import { textsOf } from '../../support/names.js';
-import { healthOf } from '../../support/summary.js';
 import {
   type Asking,
   bytes,
@@ -29,7 +28,8 @@ import {
   set,
   setAcl,
   setQuota,
-} from '../../support/tree/driver.js';
+} from '../../support/state/driver.js';
+import { healthOf } from '../../support/summary.js';
 import { openGate } from './open-gate.js';
 import { rev, Solo, sid } from './support.js';
 import { Setting } from './watch-setting.js';

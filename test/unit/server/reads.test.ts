@@ -1,13 +1,13 @@
 /** Reads that wait for a quorum that does not come. */
 
 import { expect, test } from 'vitest';
+import { asIndex } from '../../../src/model/ids.js';
+import { RollCounts } from '../../../src/server/clients/instance-counts.js';
 import { Reads, Rounds } from '../../../src/server/clients/reads.js';
-import { RollCounts } from '../../../src/server/clients/roll-counts.js';
 import { RoutingIndex } from '../../../src/server/clients/routing-index.js';
 import type { ReadRequest } from '../../../src/server/service.js';
 import { WatchHub } from '../../../src/server/watches/watch-hub.js';
-import { Tree } from '../../../src/tree/tree.js';
-import { asIndex } from '../../../src/types/ids.js';
+import { Tree } from '../../../src/state/state-machine.js';
 import { healthOf } from '../../support/summary.js';
 import { openGate } from './open-gate.js';
 import { loneConnection, rev } from './support.js';

@@ -1,9 +1,9 @@
 /** What the leader lets end by itself: emptied containers, idle ttl nodes, overrides whose time has come. */
 import { describe, expect, it } from 'vitest';
-import { Reaper } from '../../../src/server/leader/countdowns.js';
-import type { CommandBody, SetOverride } from '../../../src/types/command.js';
-import { REAPS_PER_TICK_MAX } from '../../../src/types/limits.js';
-import { create, Driver, register, remove, set } from '../../support/tree/driver.js';
+import type { CommandBody, SetOverride } from '../../../src/model/command.js';
+import { REAPS_PER_TICK_MAX } from '../../../src/model/limits.js';
+import { Reaper } from '../../../src/server/leader/expiry-timers.js';
+import { create, Driver, register, remove, set } from '../../support/state/driver.js';
 import { rev } from './support.js';
 
 const TICK_MS = 100;

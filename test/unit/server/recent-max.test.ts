@@ -1,6 +1,6 @@
 /** Goal: the one request that took long is seen by every scraper, and forgotten after a minute or two. */
 import { expect, test } from 'vitest';
-import { RecentMax } from '../../../src/server/metrics/readable.js';
+import { RecentMax } from '../../../src/server/metrics/custom-collector.js';
 
 const MINUTE = 60_000;
 

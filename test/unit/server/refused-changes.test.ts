@@ -1,8 +1,8 @@
 /** Large changes that the rules of access refuse: what they cost the log, and what becomes of those who sent them. */
 import { expect, it } from 'vitest';
-import type { Rule } from '../../../src/types/access.js';
-import type { CommandBody } from '../../../src/types/command.js';
-import { create, set } from '../../support/tree/driver.js';
+import type { Rule } from '../../../src/model/access.js';
+import type { CommandBody } from '../../../src/model/command.js';
+import { create, set } from '../../support/state/driver.js';
 import { Solo } from './support.js';
 import { Trio } from './trio.js';
 

@@ -1,14 +1,7 @@
 /** Goal: a follower never acknowledges an entry that its disk no longer holds. Method: one member, whose disk answers when told. */
 import { expect, onTestFinished, test } from 'vitest';
-import { noopRun } from '../../../src/raft/log.js';
-import { assembleMember } from '../../../src/server/member.js';
-import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
-import { MemoryDisk } from '../../../src/storage/memory-disk.js';
-import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
-import { openMemoryStorage } from '../../../src/storage/open.js';
-import { systemTime } from '../../../src/time/system.js';
-import { CALM_POLICY, MemoryNetwork } from '../../../src/transport/memory-network.js';
-import { firstHistory } from '../../../src/types/history.js';
+import { systemTime } from '../../../src/lib/time/system-clock.js';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
 import {
   asClusterId,
   asIndex,
@@ -17,8 +10,15 @@ import {
   type MemberId,
   NO_INDEX,
   NO_TERM,
-} from '../../../src/types/ids.js';
-import type { PeerMessage } from '../../../src/types/peer.js';
+} from '../../../src/model/ids.js';
+import type { PeerMessage } from '../../../src/model/peer-messages.js';
+import { noopRun } from '../../../src/raft/log.js';
+import { assembleMember } from '../../../src/server/member.js';
+import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
+import { MemoryDisk } from '../../../src/storage/memory-disk.js';
+import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
+import { openMemoryStorage } from '../../../src/storage/open.js';
+import { CALM_POLICY, MemoryNetwork } from '../../../src/transport/memory-network.js';
 import { OTHER, OTHER_VOTER, SELF, VOTER } from './support.js';
 
 const THIRD = asMemberId('3'.repeat(16));

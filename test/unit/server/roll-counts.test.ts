@@ -2,11 +2,11 @@
 import { expect, it } from 'vitest';
 import { encodeInstance } from '../../../src/codec/instance.js';
 import { encodeSettings } from '../../../src/codec/settings.js';
-import { RollCounts } from '../../../src/server/clients/roll-counts.js';
-import { Tree } from '../../../src/tree/tree.js';
-import { NO_SETTINGS } from '../../../src/types/settings.js';
+import { NO_SETTINGS } from '../../../src/model/settings.js';
+import { RollCounts } from '../../../src/server/clients/instance-counts.js';
+import { Tree } from '../../../src/state/state-machine.js';
 import { spec } from '../../support/instance.js';
-import { Driver, register, set } from '../../support/tree/driver.js';
+import { Driver, register, set } from '../../support/state/driver.js';
 
 const NONE = { up: 0, starting: 0, draining: 0, down: 0, suspect: 0 };
 

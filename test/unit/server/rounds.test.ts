@@ -1,7 +1,7 @@
 /** Questions to a quorum: one at a time, and an answer counts for those who asked before it was asked for (rule R8). */
 import { describe, expect, it } from 'vitest';
+import { asIndex } from '../../../src/model/ids.js';
 import { Rounds } from '../../../src/server/clients/reads.js';
-import { asIndex } from '../../../src/types/ids.js';
 
 class Setting {
   readonly begun: number[] = [];

@@ -1,9 +1,9 @@
 /** Rules of access at a member: who is refused what, and what becomes of those who are connected when a rule changes. */
 import { describe, expect, it } from 'vitest';
-import type { Rule } from '../../../src/types/access.js';
-import type { CommandBody } from '../../../src/types/command.js';
+import type { Rule } from '../../../src/model/access.js';
+import type { CommandBody } from '../../../src/model/command.js';
 import { mentioning } from '../../support/errors.js';
-import { create, set } from '../../support/tree/driver.js';
+import { create, set } from '../../support/state/driver.js';
 import { Solo, type TestClient } from './support.js';
 
 const holder = (...roles: string[]): Rule => ({ kind: 'holder', roles });

@@ -1,6 +1,6 @@
 /** What a member has answered, its clients should find at the other members too: they are told of it first. */
 import { expect, test } from 'vitest';
-import { create } from '../../support/tree/driver.js';
+import { create } from '../../support/state/driver.js';
 import { Trio } from './trio.js';
 
 test('a client is answered when the other members have been told that its change is committed', () => {

@@ -1,8 +1,8 @@
 /** The leader's countdowns (contract 5 and 6): never early, never for ever, and no mass leaving by mistake. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type DueSession, SessionClocks } from '../../../src/server/leader/countdowns.js';
-import { asRevision, asSessionId } from '../../../src/types/ids.js';
+import { asRevision, asSessionId } from '../../../src/model/ids.js';
+import { type DueSession, SessionClocks } from '../../../src/server/leader/expiry-timers.js';
 
 const TICK_MS = 100;
 

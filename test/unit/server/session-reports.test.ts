@@ -1,16 +1,16 @@
 /** What a member tells the leader of its sessions, and when a client may believe that it was heard (contract S2). */
 import { describe, expect, it } from 'vitest';
-import { ByteWriter } from '../../../src/codec/cursor.js';
+import { ByteWriter } from '../../../src/codec/byte-buffer.js';
 import { encodePeerMessage } from '../../../src/codec/peer.js';
-import { SessionReports } from '../../../src/server/clients/sessions.js';
-import { asIndex, asTerm, type SessionId } from '../../../src/types/ids.js';
+import { asIndex, asTerm, type SessionId } from '../../../src/model/ids.js';
 import {
   CONFIRMATION_AGE_MS_MAX,
   PEER_FRAME_BYTES_MAX,
   SESSION_REPORT_ATTACHMENTS_MAX,
   TOUCH_AGE_MS_MAX,
-} from '../../../src/types/limits.js';
-import type { SessionReport, SessionReportReply } from '../../../src/types/peer.js';
+} from '../../../src/model/limits.js';
+import type { SessionReport, SessionReportReply } from '../../../src/model/peer-messages.js';
+import { SessionReports } from '../../../src/server/clients/sessions.js';
 import { loneConnection, sid } from './support.js';
 
 function reply(

@@ -1,7 +1,7 @@
 /** Sessions while leaders come and go (contract S2, S3, S5, S8, S10, S11). */
 import { describe, expect, it } from 'vitest';
-import type { SessionId } from '../../../src/types/ids.js';
-import { create } from '../../support/tree/driver.js';
+import type { SessionId } from '../../../src/model/ids.js';
+import { create } from '../../support/state/driver.js';
 import type { TestClient } from './support.js';
 import { Trio } from './trio.js';
 

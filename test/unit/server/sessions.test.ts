@@ -1,7 +1,7 @@
 /** Sessions from the side of their connection: how they end, what a full window does, and ends in great number. */
 import { describe, expect, it } from 'vitest';
-import { EXPIRIES_PER_TICK_MAX, SESSION_WINDOW_SEQS_MAX } from '../../../src/types/limits.js';
-import { create } from '../../support/tree/driver.js';
+import { EXPIRIES_PER_TICK_MAX, SESSION_WINDOW_SEQS_MAX } from '../../../src/model/limits.js';
+import { create } from '../../support/state/driver.js';
 import { Solo, type TestClient } from './support.js';
 
 const ephemeral = (path: string) => create(path, { nodeKind: 'ephemeral' });

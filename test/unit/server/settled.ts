@@ -1,6 +1,6 @@
+import type { MemberId } from '../../../src/model/ids.js';
+import type { PeerMessage } from '../../../src/model/peer-messages.js';
 import type { Core, Effects } from '../../../src/server/core.js';
-import type { MemberId } from '../../../src/types/ids.js';
-import type { PeerMessage } from '../../../src/types/peer.js';
 
 /** What a member does before it answers its clients, as if it asked for all of it at once. */
 export function settled(core: Core): Effects {

@@ -1,7 +1,7 @@
 /** Goal: the past tells when a member fell silent and when it was back, also one that only hung. */
 import { expect, test } from 'vitest';
-import { SilenceNotice } from '../../../src/server/notices.js';
-import type { MemberId } from '../../../src/types/ids.js';
+import type { MemberId } from '../../../src/model/ids.js';
+import { SilenceNotice } from '../../../src/server/condition-logger.js';
 
 const [R2, R3] = ['2', '3'] as MemberId[] as [MemberId, MemberId];
 

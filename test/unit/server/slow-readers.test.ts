@@ -1,8 +1,8 @@
 /** Goal: a server that leaves waits for the slowest of its callers, and for nobody who asks no more. */
 import { expect, it } from 'vitest';
+import { SLOW_READERS_TOLD_MAX } from '../../../src/model/limits.js';
+import type { SlowReader } from '../../../src/model/peer-messages.js';
 import { SlowReaders } from '../../../src/server/peers.js';
-import { SLOW_READERS_TOLD_MAX } from '../../../src/types/limits.js';
-import type { SlowReader } from '../../../src/types/peer.js';
 
 function begin(others: readonly (readonly SlowReader[])[] = []) {
   const clock = { ms: 0, nowMs: () => clock.ms, wallMs: () => 0 };

@@ -1,10 +1,10 @@
 /** Goal: what was slow is named by what it asked for, and a bad minute does not hide the others. */
 import { expect, test } from 'vitest';
 import { encodeBody } from '../../../src/codec/command.js';
+import type { CommandBody } from '../../../src/model/command.js';
+import { SLOW_REQUESTS_A_MINUTE } from '../../../src/model/limits.js';
 import { type SlowAnswer, SlowRequests } from '../../../src/server/metrics/slow-requests.js';
-import type { CommandBody } from '../../../src/types/command.js';
-import { SLOW_REQUESTS_A_MINUTE } from '../../../src/types/limits.js';
-import { create, register } from '../../support/tree/driver.js';
+import { create, register } from '../../support/state/driver.js';
 
 const MINUTE = 60_000;
 

@@ -1,17 +1,17 @@
 /** Goal: only identities with `report` count in call statistics and split reports, and each counts once. */
 import { expect, test } from 'vitest';
-import { sumOf } from '../../../src/api/calls.js';
+import { sumOf } from '../../../src/api/call-stats.js';
 import { encodeSettings } from '../../../src/codec/settings.js';
-import { Calls, Reporter } from '../../../src/server/clients/calls.js';
+import { CallTimes } from '../../../src/lib/latency-histogram.js';
+import type { Rule } from '../../../src/model/access.js';
+import { SPLIT_REPORTERS_MAX } from '../../../src/model/limits.js';
+import { NO_SETTINGS } from '../../../src/model/settings.js';
+import { Calls, Reporter } from '../../../src/server/clients/call-stats.js';
 import { Speaker } from '../../../src/server/clients/connection.js';
-import { Gate, type Lack } from '../../../src/server/clients/gate.js';
-import type { Rule } from '../../../src/types/access.js';
-import { CallTimes } from '../../../src/types/call-times.js';
-import { SPLIT_REPORTERS_MAX } from '../../../src/types/limits.js';
-import { NO_SETTINGS } from '../../../src/types/settings.js';
+import { Gate, type Lack } from '../../../src/server/clients/read-authorizer.js';
 import { mentioning } from '../../support/errors.js';
-import { register, set } from '../../support/tree/driver.js';
-import { enforced, holder, ROOT_USER, setRule } from '../../support/tree/guarded.js';
+import { register, set } from '../../support/state/driver.js';
+import { enforced, holder, ROOT_USER, setRule } from '../../support/state/guarded.js';
 
 /** A member with a split service `web`. Each report has one failure and one client error. */
 function memberWith(rules: Readonly<Record<string, Rule>>) {

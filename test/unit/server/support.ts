@@ -1,8 +1,17 @@
 /** A cluster of one in one process, turn by turn: the real core with a clock that moves when told. */
 import { encodeBody } from '../../../src/codec/command.js';
+import type { CommandBody } from '../../../src/model/command.js';
+import {
+  asMemberId,
+  asRevision,
+  asSessionId,
+  NO_INDEX,
+  NO_TERM,
+  type SessionId,
+} from '../../../src/model/ids.js';
 import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
 import { ClientConnection } from '../../../src/server/clients/connection.js';
-import type { Lack } from '../../../src/server/clients/gate.js';
+import type { Lack } from '../../../src/server/clients/read-authorizer.js';
 import { Core, type Effects } from '../../../src/server/core.js';
 import type { Query } from '../../../src/server/query.js';
 import type {
@@ -13,17 +22,8 @@ import type {
   WatchScope,
 } from '../../../src/server/service.js';
 import { DEFAULT_TUNING, type Tuning } from '../../../src/server/tuning.js';
-import { Tree } from '../../../src/tree/tree.js';
-import type { CommandBody } from '../../../src/types/command.js';
-import {
-  asMemberId,
-  asRevision,
-  asSessionId,
-  NO_INDEX,
-  NO_TERM,
-  type SessionId,
-} from '../../../src/types/ids.js';
-import { secretHash } from '../../support/tree/driver.js';
+import { Tree } from '../../../src/state/state-machine.js';
+import { secretHash } from '../../support/state/driver.js';
 import { settled } from './settled.js';
 
 export const SELF = asMemberId('1'.repeat(16));

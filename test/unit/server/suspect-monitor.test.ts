@@ -1,11 +1,11 @@
 /** The leader's monitor on a real state machine, with many suspects and with late commits. */
 import { describe, expect, it, vi } from 'vitest';
-import { SessionClocks } from '../../../src/server/leader/countdowns.js';
+import type { ExpireSession, UpdateSuspect } from '../../../src/model/command.js';
+import { asTerm, type SessionId } from '../../../src/model/ids.js';
+import { EXPIRIES_PER_TICK_MAX } from '../../../src/model/limits.js';
+import { SessionClocks } from '../../../src/server/leader/expiry-timers.js';
 import { SuspectMonitor } from '../../../src/server/leader/suspect-monitor.js';
-import type { ExpireSession, UpdateSuspect } from '../../../src/types/command.js';
-import { asTerm, type SessionId } from '../../../src/types/ids.js';
-import { EXPIRIES_PER_TICK_MAX } from '../../../src/types/limits.js';
-import { Driver, register } from '../../support/tree/driver.js';
+import { Driver, register } from '../../support/state/driver.js';
 
 const TICK_MS = 100;
 const TIMEOUT_MS = 4_000;

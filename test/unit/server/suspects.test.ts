@@ -1,16 +1,16 @@
 /** The suspect rule (guarantees M1 to M5) on one real member, in virtual time. */
 import { describe, expect, it } from 'vitest';
+import { wholeSpec } from '../../../src/catalog/spec.js';
 import { decodeInstance, encodeInstance, servicePath } from '../../../src/codec/instance.js';
 import { encodeSettings } from '../../../src/codec/settings.js';
-import { wholeSpec } from '../../../src/roll/spec.js';
-import { ANY_VERSION, type CommandBody } from '../../../src/types/command.js';
-import type { SessionId } from '../../../src/types/ids.js';
-import type { InstanceSpec } from '../../../src/types/instance.js';
-import { rootOf } from '../../../src/types/namespace.js';
-import type { TreeNode } from '../../../src/types/node.js';
-import { nameOf } from '../../../src/types/path.js';
-import { NO_SETTINGS, type ServiceSettings } from '../../../src/types/settings.js';
-import { create, register } from '../../support/tree/driver.js';
+import { ANY_VERSION, type CommandBody } from '../../../src/model/command.js';
+import type { SessionId } from '../../../src/model/ids.js';
+import type { InstanceSpec } from '../../../src/model/instance.js';
+import { rootOf } from '../../../src/model/namespace.js';
+import type { TreeNode } from '../../../src/model/node.js';
+import { nameOf } from '../../../src/model/path.js';
+import { NO_SETTINGS, type ServiceSettings } from '../../../src/model/settings.js';
+import { create, register } from '../../support/state/driver.js';
 import { Solo, type TestClient } from './support.js';
 
 const TIMEOUT_MS = 2_000;

@@ -1,6 +1,6 @@
 /** Who is told where the members are: a stream of the SDK, once and when that changes, unless it is a stranger's. */
 import { expect, test } from 'vitest';
-import type { Rule } from '../../../src/types/access.js';
+import type { Rule } from '../../../src/model/access.js';
 import { Solo, type TestClient } from './support.js';
 
 const R1 = { type: 'members', addresses: ['r1:2'] };

@@ -1,10 +1,11 @@
 /** Three members in one process, in virtual time: the real cores, and links between them that can be cut. */
+
+import { asMemberId, type MemberId, NO_INDEX, NO_TERM } from '../../../src/model/ids.js';
+import type { PeerMessage } from '../../../src/model/peer-messages.js';
 import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
 import { Core, type Effects } from '../../../src/server/core.js';
 import { DEFAULT_TUNING, type Tuning } from '../../../src/server/tuning.js';
-import { Tree } from '../../../src/tree/tree.js';
-import { asMemberId, type MemberId, NO_INDEX, NO_TERM } from '../../../src/types/ids.js';
-import type { PeerMessage } from '../../../src/types/peer.js';
+import { Tree } from '../../../src/state/state-machine.js';
 import { settled } from './settled.js';
 import { TestClient } from './support.js';
 

@@ -1,8 +1,8 @@
 /** Goal: whoever asks for an upgrade is answered by what became of his own. */
 import { expect, test } from 'vitest';
+import { KNOWN_VERSION } from '../../../src/model/cluster-version.js';
+import { asMemberId, asRevision } from '../../../src/model/ids.js';
 import { Upgrades, type UpgradesPorts } from '../../../src/server/membership/changes.js';
-import { asMemberId, asRevision } from '../../../src/types/ids.js';
-import { KNOWN_VERSION } from '../../../src/types/version.js';
 
 test('two that ask at once are answered one after the other, as their entries are applied', () => {
   const self = asMemberId('1'.repeat(16));

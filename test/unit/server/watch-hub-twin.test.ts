@@ -1,12 +1,12 @@
 /** The watch hub against a slow twin: whatever happens in whatever order, nothing is missed or told twice. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import type { CommandBody } from '../../../src/model/command.js';
+import type { TreeEvent } from '../../../src/model/event.js';
+import { isWithin, parentPath } from '../../../src/model/path.js';
 import type { Delivery, WatchScope } from '../../../src/server/service.js';
-import type { CommandBody } from '../../../src/types/command.js';
-import type { TreeEvent } from '../../../src/types/event.js';
-import { isWithin, parentPath } from '../../../src/types/path.js';
 import { propertyRuns } from '../../support/property-runs.js';
-import { create, remove, set } from '../../support/tree/driver.js';
+import { create, remove, set } from '../../support/state/driver.js';
 import { type EventsDelivery, Setting } from './watch-setting.js';
 
 const PATHS = ['/a', '/a/b', '/a/c', '/d'];

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Delivery, WatchScope } from '../../../src/server/service.js';
-import { Tree } from '../../../src/tree/tree.js';
-import { create, farDown, remove, set } from '../../support/tree/driver.js';
+import { Tree } from '../../../src/state/state-machine.js';
+import { create, farDown, remove, set } from '../../support/state/driver.js';
 import { rev } from './support.js';
 import { type EventsDelivery, Setting } from './watch-setting.js';
 

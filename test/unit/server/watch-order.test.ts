@@ -4,10 +4,10 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/model/limits.js';
 import type { Delivery } from '../../../src/server/service.js';
-import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/types/limits.js';
 import { propertyRuns } from '../../support/property-runs.js';
-import { bytes, create, remove, set } from '../../support/tree/driver.js';
+import { bytes, create, remove, set } from '../../support/state/driver.js';
 import { Solo, shortly } from './support.js';
 import { Setting } from './watch-setting.js';
 

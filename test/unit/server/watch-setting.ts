@@ -1,12 +1,13 @@
 /** A watch hub over a real tree, and connections that can be full: what they are told, turn by turn. */
+
+import type { CommandBody } from '../../../src/model/command.js';
+import type { TreeEvent } from '../../../src/model/event.js';
+import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/model/limits.js';
 import type { ClientConnection } from '../../../src/server/clients/connection.js';
 import type { Delivery, WatchScope } from '../../../src/server/service.js';
 import { WatchHub } from '../../../src/server/watches/watch-hub.js';
-import { Tree } from '../../../src/tree/tree.js';
-import type { CommandBody } from '../../../src/types/command.js';
-import type { TreeEvent } from '../../../src/types/event.js';
-import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/types/limits.js';
-import { Driver } from '../../support/tree/driver.js';
+import { Tree } from '../../../src/state/state-machine.js';
+import { Driver } from '../../support/state/driver.js';
 import { loneConnection, rev, type TestClient } from './support.js';
 
 export type EventsDelivery = Delivery & { type: 'events' };

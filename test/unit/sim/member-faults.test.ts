@@ -3,7 +3,7 @@
  * Method: rows of the fault table in virtual time, each at the moment that matters.
  */
 import { expect, test } from 'vitest';
-import type { MembershipAnswer, MembershipRequest } from '../../../src/types/membership.js';
+import type { MembershipAnswer, MembershipRequest } from '../../../src/model/membership.js';
 import { DamagedCluster } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
 

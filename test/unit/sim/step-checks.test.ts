@@ -3,11 +3,11 @@
  * nearest one that may, and its words are read.
  */
 import { describe, expect, it } from 'vitest';
+import { asIndex, asSessionId, asTerm } from '../../../src/model/ids.js';
+import type { LogWrite } from '../../../src/model/raft-log.js';
+import type { RaftMessage } from '../../../src/model/raft-messages.js';
 import type { Raft } from '../../../src/raft/raft.js';
-import type { Tree } from '../../../src/tree/tree.js';
-import { asIndex, asSessionId, asTerm } from '../../../src/types/ids.js';
-import type { LogWrite } from '../../../src/types/log.js';
-import type { RaftMessage } from '../../../src/types/message.js';
+import type { Tree } from '../../../src/state/state-machine.js';
 import type { SessionRecord } from '../../sim/checkers/history.js';
 import { DeadSessions } from '../../sim/checkers/inside/dead-sessions.js';
 import { Ends } from '../../sim/checkers/inside/ends.js';

@@ -3,12 +3,12 @@
  * breaks its own rules. Method: a log made by hand.
  */
 import { describe, expect, it } from 'vitest';
+import { asIndex, asTerm } from '../../../src/model/ids.js';
+import type { Run } from '../../../src/model/raft-log.js';
 import { noopRun } from '../../../src/raft/log.js';
-import { Tree } from '../../../src/tree/tree.js';
-import { asIndex, asTerm } from '../../../src/types/ids.js';
-import type { Run } from '../../../src/types/log.js';
+import { Tree } from '../../../src/state/state-machine.js';
 import { TruthLog } from '../../sim/checkers/truth.js';
-import { create, entryBytes, openBody } from '../../support/tree/driver.js';
+import { create, entryBytes, openBody } from '../../support/state/driver.js';
 
 describe('the truth', () => {
   const entry = (index: number, bytes: Uint8Array, kind: Run['kind'] = 'command') => ({

@@ -4,7 +4,7 @@
  * of their own: this build's, and the one after it.
  */
 import { expect, test } from 'vitest';
-import { KNOWN_VERSION } from '../../../src/types/version.js';
+import { KNOWN_VERSION } from '../../../src/model/cluster-version.js';
 import { DamagedCluster } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
 import { askUpgrade, BY } from '../../sim/upgrading.js';

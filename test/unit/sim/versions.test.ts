@@ -4,7 +4,7 @@
  * members know cluster versions of their own.
  */
 import { expect, test } from 'vitest';
-import { KNOWN_VERSION } from '../../../src/types/version.js';
+import { KNOWN_VERSION } from '../../../src/model/cluster-version.js';
 import { DamagedCluster } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
 import { askUpgrade } from '../../sim/upgrading.js';

@@ -1,7 +1,7 @@
 /** Torn or damaged: what was never acknowledged is cut, everything else that is wrong is fenced. */
 import { describe, expect, it } from 'vitest';
+import type { Random } from '../../../src/lib/environment.js';
 import type { MemoryDisk } from '../../../src/storage/memory-disk.js';
-import type { Random } from '../../../src/types/ports.js';
 import { mentioning } from '../../support/errors.js';
 import {
   base,

@@ -1,4 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { asClusterId, asMemberId } from '../../../src/model/ids.js';
 import {
   type Identity,
   mintMemberId,
@@ -9,8 +11,6 @@ import {
 import { MemoryDisk } from '../../../src/storage/memory-disk.js';
 import { createCryptoRandom } from '../../../src/storage/open.js';
 import { readStoredJson, writeStoredJson } from '../../../src/storage/stored-json.js';
-import { firstHistory } from '../../../src/types/history.js';
-import { asClusterId, asMemberId } from '../../../src/types/ids.js';
 import {
   createRandom,
   createStoppingDisk,

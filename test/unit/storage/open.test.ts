@@ -3,12 +3,12 @@ import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { asClusterId, asMemberId } from '../../../src/model/ids.js';
 import type { Identity } from '../../../src/storage/identity.js';
 import { MemoryDisk } from '../../../src/storage/memory-disk.js';
 import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
 import { type MemberStorage, openMemoryStorage, openStorage } from '../../../src/storage/open.js';
-import { firstHistory } from '../../../src/types/history.js';
-import { asClusterId, asMemberId } from '../../../src/types/ids.js';
 import { metaAt, rowOf } from '../../support/contract/state-database.js';
 import {
   base,

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { asIndex } from '../../../src/model/ids.js';
+import { LOG_FRAME_BYTES_MAX } from '../../../src/model/limits.js';
 import type { DiskOperation } from '../../../src/storage/memory-disk.js';
-import { asIndex } from '../../../src/types/ids.js';
-import { LOG_FRAME_BYTES_MAX } from '../../../src/types/limits.js';
 import {
   base,
   entries,

@@ -1,11 +1,11 @@
 /** Goal: a cluster for tests can do all that its build can. Method: one member in memory, of a build that knows one version more. */
 import { expect, onTestFinished, test } from 'vitest';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { KNOWN_VERSION } from '../../../src/model/cluster-version.js';
+import { asClusterId, asMemberId } from '../../../src/model/ids.js';
 import { createSeededRandom } from '../../../src/testing/cluster.js';
 import { MemoryMember, TEST_TUNING } from '../../../src/testing/member.js';
 import { CALM_POLICY, MemoryNetwork } from '../../../src/transport/memory-network.js';
-import { firstHistory } from '../../../src/types/history.js';
-import { asClusterId, asMemberId } from '../../../src/types/ids.js';
-import { KNOWN_VERSION } from '../../../src/types/version.js';
 
 test('a cluster for tests begins with the newest version that its build knows', async () => {
   const self = { id: asMemberId('1'.repeat(16)), name: 'r1', peerAddress: 'r1:1' };

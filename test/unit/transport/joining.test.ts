@@ -1,9 +1,9 @@
 /** Goal: a newcomer that nobody could reach is told so, rather than waited for. Method: the answer alone. */
 import { status } from '@grpc/grpc-js';
 import { expect, test } from 'vitest';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import type { MembershipRequest } from '../../../src/model/membership.js';
 import { answerJoin } from '../../../src/transport/joining.js';
-import { firstHistory } from '../../../src/types/history.js';
-import type { MembershipRequest } from '../../../src/types/membership.js';
 import { CLUSTER, Recorder } from '../../support/contract/transport.js';
 import { mentioning } from '../../support/errors.js';
 

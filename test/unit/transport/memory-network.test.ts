@@ -4,6 +4,8 @@
  */
 
 import { describe, expect, it } from 'vitest';
+import type { Random } from '../../../src/lib/environment.js';
+import { firstHistory } from '../../../src/model/cluster-epoch.js';
 import {
   CALM_POLICY,
   createRandomPolicy,
@@ -12,8 +14,6 @@ import {
   type NetworkPolicy,
   NO_FAULTS,
 } from '../../../src/transport/memory-network.js';
-import { firstHistory } from '../../../src/types/history.js';
-import type { Random } from '../../../src/types/ports.js';
 import {
   CLUSTER,
   forward,

@@ -2,8 +2,8 @@
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { expect, test } from 'vitest';
+import { PEER_CONNECTIONS_MAX } from '../../../src/model/limits.js';
 import { PeerRoom } from '../../../src/transport/peer-server.js';
-import { PEER_CONNECTIONS_MAX } from '../../../src/types/limits.js';
 
 class Connection extends EventEmitter {
   readonly remoteAddress: string;

@@ -5,6 +5,20 @@
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import {
+  PEER_BULK_QUEUE_BYTES_MAX,
+  PEER_CHUNK_BYTES,
+  PEER_FRAME_BYTES_MAX,
+  PEER_TAKEN_BYTES,
+  PEER_WINDOW_BYTES,
+} from '../../../src/model/limits.js';
+import type { PeerMessage } from '../../../src/model/peer-messages.js';
+import {
+  Inlet,
+  type InletHandler,
+  Outlet,
+  SendQueue,
+} from '../../../src/transport/link/connection.js';
+import {
   type EndWord,
   encodeEnd,
   encodeFrame,
@@ -14,16 +28,7 @@ import {
   PieceJoiner,
   PREFACE,
 } from '../../../src/transport/link/frame.js';
-import { Inlet, type InletHandler, Outlet, SendQueue } from '../../../src/transport/link/wire.js';
 import { encodePayloads } from '../../../src/transport/transport.js';
-import {
-  PEER_BULK_QUEUE_BYTES_MAX,
-  PEER_CHUNK_BYTES,
-  PEER_FRAME_BYTES_MAX,
-  PEER_TAKEN_BYTES,
-  PEER_WINDOW_BYTES,
-} from '../../../src/types/limits.js';
-import type { PeerMessage } from '../../../src/types/peer.js';
 import { collect } from '../../support/collect.js';
 import { forward, heartbeat, memberId } from '../../support/contract/transport.js';
 import { PATIENCE_MS } from '../../support/patience.js';

@@ -1,13 +1,14 @@
 /** `rollcall tree history|diff|restore`: what stood at a path, when, by whom and why; and an end to it, for secrets. */
 
-import { byline } from '../../../client/admin/byline.js';
+import { byline } from '../../../client/admin/actor.js';
 import type { Client, PastValue, Transaction } from '../../../client/index.js';
-import { isRollcallError } from '../../../types/errors.js';
-import { count, describeSize, describeTime } from '../../../words/sizes.js';
+import { count, describeSize, describeTime } from '../../../format/units.js';
+import { isRollcallError } from '../../../model/errors.js';
 import type { Command, Flags } from '../../context.js';
 import { Failure } from '../../errors.js';
-import { noSuchPath } from '../../near/lookup.js';
-import { REASON } from '../../operate.js';
+import { noSuchPath } from '../../hints/not-found.js';
+import { REASON } from '../../instance-actions.js';
+import { isoTime, pick } from '../../json-output.js';
 import {
   type Column,
   paint,
@@ -18,7 +19,6 @@ import {
   printText,
 } from '../../output.js';
 import { isDataFormat, parsePath, parseRevision } from '../../parse.js';
-import { isoTime, pick } from '../../rows.js';
 import { describePayload, payloadRow, textOf } from '../../values/payload.js';
 import { makeParents, writtenBy } from './write.js';
 

@@ -2,12 +2,12 @@
 
 import { Option } from 'commander';
 import type { Client, QuotaView } from '../../../client/index.js';
-import { describeNear, nearNames } from '../../../types/near.js';
-import { isWithin, ROOT } from '../../../types/path.js';
-import { describeSize } from '../../../words/sizes.js';
+import { describeSize } from '../../../format/units.js';
+import { describeNear, nearNames } from '../../../lib/did-you-mean.js';
+import { isWithin, ROOT } from '../../../model/path.js';
 import type { Command, Flags } from '../../context.js';
 import { type Exit, Failure, UsageError } from '../../errors.js';
-import { noSuchPath, onPath } from '../../near/lookup.js';
+import { noSuchPath, onPath } from '../../hints/not-found.js';
 import { type Column, printRows, printText } from '../../output.js';
 import { isDataFormat, parseCount, parsePath, parseSizeOption } from '../../parse.js';
 import { nodesBelow } from '../../walk.js';

@@ -1,15 +1,21 @@
 /** `rollcall tree …`: the nodes themselves, below services and beside them. */
 
 import type { Client, TreeNode } from '../../../client/index.js';
-import { type AclEntry, ADMIN, CREATE, DELETE, READ, WRITE } from '../../../types/node.js';
-import { nameOf, ROOT } from '../../../types/path.js';
-import { describeSession } from '../../../words/names.js';
-import { describeAgo, describeDuration, describeSize, describeTime } from '../../../words/sizes.js';
+import { describeSession } from '../../../format/names.js';
+import {
+  describeAgo,
+  describeDuration,
+  describeSize,
+  describeTime,
+} from '../../../format/units.js';
+import { type AclEntry, ADMIN, CREATE, DELETE, READ, WRITE } from '../../../model/node.js';
+import { nameOf, ROOT } from '../../../model/path.js';
 import { type Command, type Flags, withClient } from '../../context.js';
 import { Failure, UsageError } from '../../errors.js';
+import { noSuchPath, onPath } from '../../hints/not-found.js';
 import type { ImportFlags } from '../../import/run.js';
-import { parseZooKeeperPlace } from '../../import/zookeeper/place.js';
-import { noSuchPath, onPath } from '../../near/lookup.js';
+import { parseZooKeeperPlace } from '../../import/zookeeper/url.js';
+import { statRow } from '../../json-output.js';
 import {
   type Column,
   note,
@@ -23,7 +29,6 @@ import {
   writeBytes,
 } from '../../output.js';
 import { describeAcl, isDataFormat, parseAclEntry, parseCount, parsePath } from '../../parse.js';
-import { statRow } from '../../rows.js';
 import { payloadRow, terminalText } from '../../values/payload.js';
 import { nodesBelow, takeFirst } from '../../walk.js';
 import { addDiff, addHistory, addRestore } from './history.js';

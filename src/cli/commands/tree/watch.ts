@@ -2,12 +2,12 @@
 
 import { InvalidArgumentError, Option } from 'commander';
 import type * as api from '../../../client/index.js';
-import { count } from '../../../words/sizes.js';
+import { count } from '../../../format/units.js';
 import type { Command, Flags } from '../../context.js';
+import { gapOf, STALE } from '../../instance-event-format.js';
+import { isoTime } from '../../json-output.js';
 import { paintEvent, printable, printEvent, printLine } from '../../output.js';
 import { isDataFormat, parsePath } from '../../parse.js';
-import { gapOf, STALE } from '../../roll.js';
-import { isoTime } from '../../rows.js';
 import { describePayload, payloadRow } from '../../values/payload.js';
 
 type WatchFlags = Flags & {

@@ -1,23 +1,23 @@
 /** `rollcall tree set|create|rm`: changes nodes. An ephemeral one lives as long as this command does, or the COMMAND that it wraps. */
 
 import { Option } from 'commander';
-import { byline } from '../../../client/admin/byline.js';
+import { byline } from '../../../client/admin/actor.js';
 import type * as api from '../../../client/index.js';
-import { isRollcallError } from '../../../types/errors.js';
-import { PAGE_NODES_MAX } from '../../../types/limits.js';
-import type { AclEntry } from '../../../types/node.js';
-import { parentPath, pathProblem, ROOT } from '../../../types/path.js';
-import { count, describeSize } from '../../../words/sizes.js';
+import { count, describeSize } from '../../../format/units.js';
+import { isRollcallError } from '../../../model/errors.js';
+import { PAGE_NODES_MAX } from '../../../model/limits.js';
+import type { AclEntry } from '../../../model/node.js';
+import { parentPath, pathProblem, ROOT } from '../../../model/path.js';
 import { type Command, type Flags, withClient } from '../../context.js';
 import { Exit, Failure, UsageError } from '../../errors.js';
-import { noSuchPath, onPath } from '../../near/lookup.js';
-import { describeImpact, impactOf, instancesAmong } from '../../operate.js';
+import { type ProgramEnd, runProgram } from '../../exec/run.js';
+import { endingSignals, leaveInitToShell, onSignals, stayUntil } from '../../exec/signals.js';
+import { noSuchPath, onPath } from '../../hints/not-found.js';
+import { describeImpact, impactOf, instancesAmong } from '../../instance-actions.js';
 import { note, printable, printText } from '../../output.js';
 import { parseAclEntry, parseDurationOption, parseNewPath, parsePath } from '../../parse.js';
 import { readPayload } from '../../values/payload.js';
 import { nodesBelow } from '../../walk.js';
-import { type ProgramEnd, runProgram } from '../../wrapped/run.js';
-import { endingSignals, leaveInitToShell, onSignals, stayUntil } from '../../wrapped/signals.js';
 
 /** The node as it was written. */
 interface Written {

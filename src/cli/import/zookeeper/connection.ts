@@ -5,21 +5,21 @@
 
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { Bell } from '../../../client/core/states.js';
-import { AUTH_FAILED, OK } from '../../../doors/zookeeper/jute/codes.js';
-import { Frames } from '../../../doors/zookeeper/jute/framing.js';
+import { Bell } from '../../../client/core/observable.js';
+import { parseHostPort } from '../../../lib/net/address.js';
+import type { Secret } from '../../../lib/secret.js';
+import { NAMES_BYTES_MAX } from '../../../model/limits.js';
+import { AUTH_FAILED, OK } from '../../../protocols/zookeeper/jute/codes.js';
+import { Frames } from '../../../protocols/zookeeper/jute/framing.js';
 import {
   AUTH,
   CLOSE_SESSION,
   EVENT_XID,
   PING,
   PING_XID,
-} from '../../../doors/zookeeper/jute/opcodes.js';
-import { JuteReader } from '../../../doors/zookeeper/jute/reader.js';
-import { JuteWriter } from '../../../doors/zookeeper/jute/writer.js';
-import { parseHostPort } from '../../../types/address.js';
-import { NAMES_BYTES_MAX } from '../../../types/limits.js';
-import type { Secret } from '../../../types/secret.js';
+} from '../../../protocols/zookeeper/jute/opcodes.js';
+import { JuteReader } from '../../../protocols/zookeeper/jute/reader.js';
+import { JuteWriter } from '../../../protocols/zookeeper/jute/writer.js';
 import { EXIT, Exit, Failure } from '../../errors.js';
 
 const SESSION_MS = 30_000;

@@ -5,8 +5,8 @@
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { isMap, isScalar, LineCounter, type Node, type Pair, parseDocument, visit } from 'yaml';
-import { CONFIG_BYTES_MAX } from '../../../types/limits.js';
-import { describeNear, nearNames } from '../../../types/near.js';
+import { describeNear, nearNames } from '../../../lib/did-you-mean.js';
+import { CONFIG_BYTES_MAX } from '../../../model/limits.js';
 import { type GivenSetting, type GivenSettings, SETTING_NAMES } from './settings.js';
 
 export interface FileSettings {

@@ -8,14 +8,14 @@ import { isIP } from 'node:net';
 import { resolve } from 'node:path';
 import * as v from 'valibot';
 import type { BackupPlan } from '../../../backup/schedule.js';
-import { DOORS, type Door, GUEST_DOORS } from '../../../doors/list.js';
-import type { DoorChoices } from '../../../server/door.js';
-import type { InitialMember } from '../../../server/folder.js';
-import { ANY, identityProblem } from '../../../trust/identity.js';
-import { formatHostPort, isLoopback, isPort, isWildcard } from '../../../types/address.js';
-import { parseDuration } from '../../../types/duration.js';
-import { DEFAULT_CLUSTER } from '../../../types/history.js';
-import { CONNECTIONS_MAX } from '../../../types/limits.js';
+import { parseDuration } from '../../../lib/duration.js';
+import { formatHostPort, isLoopback, isPort, isWildcard } from '../../../lib/net/address.js';
+import { DEFAULT_CLUSTER } from '../../../model/cluster-epoch.js';
+import { CONNECTIONS_MAX } from '../../../model/limits.js';
+import { DOORS, type Door, GUEST_DOORS } from '../../../protocols/definitions.js';
+import { ANY, identityProblem } from '../../../security/tls/uri-identity.js';
+import type { InitialMember } from '../../../server/data-dir.js';
+import type { DoorChoices } from '../../../server/protocol.js';
 import {
   isHost,
   MEMBER_NAME,
@@ -23,7 +23,7 @@ import {
   quote,
   readInitialMembers,
   splitAddress,
-} from './founders.js';
+} from './initial-members.js';
 import {
   filesIn,
   isProofWanted,
@@ -32,7 +32,7 @@ import {
   type TrustSettings,
   trustOf,
   trustProblems,
-} from './trust.js';
+} from './peer-auth.js';
 
 const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'silent'] as const;
 export type LogLevel = (typeof LOG_LEVELS)[number];

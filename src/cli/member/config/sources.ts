@@ -3,7 +3,7 @@
  * defaults, each setting by itself. Brings texts to values as far as their form goes; what they may be is judged by
  * the server's schema.
  */
-import { describeNear, nearNames } from '../../../types/near.js';
+import { describeNear, nearNames } from '../../../lib/did-you-mean.js';
 import type { FileSettings } from './file.js';
 import {
   flagOf,

@@ -5,12 +5,12 @@
  */
 
 import type { experimental, Metadata } from '@grpc/grpc-js';
+import { route } from '../../../catalog/routing.js';
+import { splitOf } from '../../../catalog/split.js';
 import type * as api from '../../../client/index.js';
-import { route } from '../../../roll/routing.js';
-import { splitOf } from '../../../roll/split.js';
-import { resultOfGrpcStatus } from '../../../types/call-errors.js';
-import { isRollcallError } from '../../../types/errors.js';
-import type { GrpcJs } from '../rolls.js';
+import { resultOfGrpcStatus } from '../../../model/error-classification.js';
+import { isRollcallError } from '../../../model/errors.js';
+import type { GrpcJs } from '../shared-discovery.js';
 
 type PickArgs = experimental.PickArgs;
 type PickResult = experimental.PickResult;

@@ -14,9 +14,14 @@ import { connect as connectTcp, isIP, type NetConnectOpts } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import type * as api from '../../../client/index.js';
-import { nameLimit, resultOf, resultOfStatus, wasLate } from '../../../types/call-errors.js';
-import { REDIRECT_HOSTS_MAX } from '../../../types/client-limits.js';
-import { Recent } from '../../../types/recent.js';
+import { Recent } from '../../../lib/collections/lru-cache.js';
+import { REDIRECT_HOSTS_MAX } from '../../../model/client-limits.js';
+import {
+  nameLimit,
+  resultOf,
+  resultOfStatus,
+  wasLate,
+} from '../../../model/error-classification.js';
 import { httpAddressOf, isOpenFor, locationFor, relocated, stayOf } from '../address.js';
 
 /** Of an agent: those of `http.Agent`, and what TLS needs where instances speak it. */

@@ -1,6 +1,6 @@
 /**
  * Where the door answers otherwise than ZooKeeper on purpose, as narrow as it can be said. Each has a row with its
- * reason in docs/zookeeper.md, under its name.
+ * reason in docs/compatibility/zookeeper.md, under its name.
  */
 import type { Value } from '../../../support/zookeeper/answers.js';
 import { type Ask, OPCODES, opcodeOf } from '../../../support/zookeeper/asks.js';

@@ -1,6 +1,6 @@
 /** Users and access lists of the differential test. */
 import { createHash } from 'node:crypto';
-import type { Random } from '../../../../src/types/ports.js';
+import type { Random } from '../../../../src/lib/environment.js';
 import type { Access, Ask } from '../../../support/zookeeper/asks.js';
 import { credentialOf, OPEN } from './janitor.js';
 

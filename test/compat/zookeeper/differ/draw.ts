@@ -2,7 +2,7 @@
  * Draws sequences for the differential test: few names, so that clients meet at them; mostly sensible requests, and
  * some of every kind of nonsense. What two runs of the same server would answer differently is not drawn.
  */
-import type { Random } from '../../../../src/types/ports.js';
+import type { Random } from '../../../../src/lib/environment.js';
 import type { Ask, Change, Read } from '../../../support/zookeeper/asks.js';
 import { drawAccess, drawAuth, isClosed } from './draw-access.js';
 import { OPEN } from './janitor.js';

@@ -1,6 +1,6 @@
 /** What real clients said to a real ZooKeeper once, as steps that can be played at any server. */
 
-import { readSaid, type Said } from '../../../support/doors/zookeeper/jute/said.js';
+import { readSaid, type Said } from '../../../support/protocols/zookeeper/jute/said.js';
 import { type Ask, OPCODES } from '../../../support/zookeeper/asks.js';
 import { WireReader } from '../../../support/zookeeper/wire.js';
 import type { Step } from './steps.js';

@@ -4,7 +4,7 @@ import { lstatSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { writeBackup } from '../../../../src/backup/read.js';
+import { writeBackup } from '../../../../src/backup/backup-file.js';
 import { blocksOf, drivenState } from '../../../support/backup.js';
 import { needs } from '../../../support/needs.js';
 import { SmallDisk, tmpfsMissing } from '../../../support/small-disk.js';

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect, type RollEvent } from '../../../../src/client/index.js';
 import { MAIN } from '../../../support/cluster.js';
-import { Harness } from '../../../support/doors/grpc/harness.js';
+import { Harness } from '../../../support/protocols/grpc/harness.js';
 import { LinkProxy } from '../../../support/proxy.js';
 
 const PROGRAM = join(dirname(MAIN), 'web-server.js');

@@ -1,6 +1,6 @@
 /** Goal: the wrapped command's end is told as a shell would tell it. Method: real, short-lived shells. */
 import { expect, it } from 'vitest';
-import { startGuarded } from '../../../../src/cli/wrapped/run.js';
+import { startGuarded } from '../../../../src/cli/exec/run.js';
 
 const shell = (script: string, environment: NodeJS.ProcessEnv = process.env) =>
   startGuarded(['sh', '-c', script], environment);

@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { instanceRow } from '../../../../src/cli/rows.js';
+import { instanceRow } from '../../../../src/cli/json-output.js';
 import { inputOf, type Notice, runHook } from '../../../../src/cli/watch/hooks.js';
 import { instance } from '../../../support/instance.js';
 

@@ -1,13 +1,13 @@
-/** Goal: each command of docs/consul.md does what the page says. */
+/** Goal: each command of docs/compatibility/consul.md does what the page says. */
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { ConsulHarness } from '../../../support/doors/consul/asking.js';
 import { has } from '../../../support/languages.js';
 import { needs } from '../../../support/needs.js';
+import { ConsulHarness } from '../../../support/protocols/consul/asking.js';
 
-const PAGE = new URL('../../../../docs/consul.md', import.meta.url);
+const PAGE = new URL('../../../../docs/compatibility/consul.md', import.meta.url);
 const COMMAND = /^\$ (curl .*)$/gm;
 
 test('the commands of the page register a service, show it and take it off', async (context) => {

@@ -1,17 +1,17 @@
-/** Goal: each command of docs/http.md does what the page says, and its list of routes is that of the member. */
+/** Goal: each command of docs/reference/http.md does what the page says, and its list of routes is that of the member. */
 import { execFile } from 'node:child_process';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { ROUTES_TEXT } from '../../../../src/doors/http/routes/table.js';
-import { openHttpDoor } from '../../../../src/doors/http/server.js';
-import { Harness } from '../../../support/doors/grpc/harness.js';
+import { ROUTES_TEXT } from '../../../../src/protocols/http/routes/table.js';
+import { openHttpDoor } from '../../../../src/protocols/http/server.js';
 import { has } from '../../../support/languages.js';
 import { needs } from '../../../support/needs.js';
+import { Harness } from '../../../support/protocols/grpc/harness.js';
 
-const PAGE = new URL('../../../../docs/http.md', import.meta.url);
+const PAGE = new URL('../../../../docs/reference/http.md', import.meta.url);
 const COMMAND = /^\$ (curl .*)$/gm;
 const LIST = /```text\n(.*?)```/s;
 /** Streams have no end of their own. */
@@ -54,5 +54,5 @@ async function run(command: string, home: string) {
 
 test('the page has every route', async () => {
   const [, list] = LIST.exec(await readFile(PAGE, 'utf8'))!;
-  expect(list, 'put this list into docs/http.md').toBe(ROUTES_TEXT);
+  expect(list, 'put this list into docs/reference/http.md').toBe(ROUTES_TEXT);
 });

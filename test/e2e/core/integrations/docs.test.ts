@@ -1,4 +1,4 @@
-/** The programs of `docs/integrations.md`, as a reader would run them, beside a service that answers. */
+/** The programs of `docs/guides/integrations.md`, as a reader would run them, beside a service that answers. */
 import { execFile, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
@@ -11,7 +11,7 @@ import { startTestCluster, type TestCluster } from '../../../../src/testing/inde
 import { freePorts } from '../../../support/ports.js';
 
 const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
-const TEXT = readFileSync(join(ROOT, 'docs', 'integrations.md'), 'utf8');
+const TEXT = readFileSync(join(ROOT, 'docs', 'guides', 'integrations.md'), 'utf8');
 const BLOCKS = [...TEXT.matchAll(/^```js\n([\s\S]*?)^```$/gm)].map(([, text]) => text!);
 const run = promisify(execFile);
 

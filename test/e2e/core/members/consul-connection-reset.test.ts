@@ -1,7 +1,7 @@
 /** A request to the Consul adapter from a process that resets its connection at once. */
 import { execFileSync } from 'node:child_process';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { ConsulHarness } from '../../../support/doors/consul/asking.js';
+import { ConsulHarness } from '../../../support/protocols/consul/asking.js';
 
 test('a caller whose connection is gone before it is accepted has no address, and owns no instance of others', async () => {
   const own = await ConsulHarness.start();

@@ -2,8 +2,8 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
-import { listenForClients } from '../../../../src/doors/listening.js';
-import { memberWith } from '../../../support/doors/member.js';
+import { listenForClients } from '../../../../src/protocols/listener.js';
+import { memberWith } from '../../../support/protocols/member.js';
 
 const CLIENTS = 1_000;
 

@@ -4,8 +4,8 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { readCredentials } from '../../../../src/trust/credentials.js';
-import { identitiesOf } from '../../../../src/trust/identity.js';
+import { readCredentials } from '../../../../src/security/tls/credentials.js';
+import { identitiesOf } from '../../../../src/security/tls/uri-identity.js';
 import { r1, setUpCredentials } from '../../../support/credential-files.js';
 import { errorWith } from '../../../support/errors.js';
 import { needs } from '../../../support/needs.js';
@@ -79,7 +79,10 @@ describe('a CA made by openssl', () => {
 
   it('makes good certificates by the recipe of the document', async (context) => {
     needs(context, opensslMissing);
-    const page = readFileSync(new URL('../../../../docs/certificates.md', import.meta.url), 'utf8');
+    const page = readFileSync(
+      new URL('../../../../docs/operations/certificates.md', import.meta.url),
+      'utf8',
+    );
     const [recipe] = /(?<=^```sh\n)cat > r1\.ext[\s\S]*?(?=^```$)/m.exec(page) ?? [];
     for (const name of ['crt', 'key'] as const)
       folder.write(`ca.${name}`, name === 'key' ? ca.key : ca.cert);

@@ -7,12 +7,12 @@ import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { PEER_PROTOCOL_VERSION } from '../../../../src/codec/peer.js';
-import { AcceptedLink } from '../../../../src/transport/link/accepted.js';
+import { firstHistory } from '../../../../src/model/cluster-epoch.js';
+import type { PeerHello } from '../../../../src/model/peer-messages.js';
 import { encodeFrame, PREFACE } from '../../../../src/transport/link/frame.js';
+import { AcceptedLink } from '../../../../src/transport/link/inbound.js';
 import { DialedLink } from '../../../../src/transport/link/peer-link.js';
-import { Conversation } from '../../../../src/transport/proof/prover.js';
-import { firstHistory } from '../../../../src/types/history.js';
-import type { PeerHello } from '../../../../src/types/peer.js';
+import { Conversation } from '../../../../src/transport/peer-auth.js';
 import { CLUSTER, memberId } from '../../../support/contract/transport.js';
 import { helloFrame } from '../../../support/raw-link.js';
 

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../../src/client/index.js';
 import { WatchScope } from '../../../../src/gen/index.js';
-import { HISTORY_BYTES_MAX } from '../../../../src/types/limits.js';
+import { HISTORY_BYTES_MAX } from '../../../../src/model/limits.js';
 import { TestCluster, type TestMember } from '../../../support/cluster.js';
 import { figure, progress, scaled, until } from '../../../support/drill.js';
 import { RawStream } from '../../../support/raw-stream.js';

@@ -209,7 +209,7 @@ test('the package that npm makes is the one that the README installs', async () 
 });
 
 test('the command for several machines is one that a member takes', async () => {
-  const members = readFileSync(join(ROOT, 'docs', 'members.md'), 'utf8');
+  const members = readFileSync(join(ROOT, 'docs', 'operations', 'clustering.md'), 'utf8');
   const [, serve] = /^```sh\n(rollcall serve [^`]* --insecure [^`]*)^```$/m.exec(members)!;
   const ports = await freePorts(5);
   const words = serve!.replace(/\\\n/g, ' ').trim().split(/\s+/);

@@ -1,4 +1,4 @@
-/** Every block of `docs/balancing.md` is run as a reader would run it, beside a server that answers. */
+/** Every block of `docs/guides/balancing.md` is run as a reader would run it, beside a server that answers. */
 import { execFile } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
@@ -11,7 +11,7 @@ import { startTestCluster, type TestCluster } from '../../../../src/testing/inde
 import { MAIN } from '../../../support/cluster.js';
 
 const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
-const TEXT = readFileSync(join(ROOT, 'docs', 'balancing.md'), 'utf8');
+const TEXT = readFileSync(join(ROOT, 'docs', 'guides', 'balancing.md'), 'utf8');
 const SECTIONS = TEXT.split(/^#+ /m).slice(1);
 const BLOCKS = SECTIONS.flatMap((section) => {
   const title = section.split('\n', 1)[0]!;

@@ -4,7 +4,7 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, credentials, status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { closeClient, openClient } from '../../../../src/rpc/own-client.js';
+import { closeClient, openClient } from '../../../../src/rpc/dedicated-channel.js';
 import { deafPort } from '../../../support/deaf-port.js';
 import { PATIENCE_MS } from '../../../support/patience.js';
 import { freePorts } from '../../../support/ports.js';

@@ -1,4 +1,4 @@
-/** The programs of `docs/locks.md` as a reader types them, with a real database behind the one that writes. */
+/** The programs of `docs/guides/locks.md` as a reader types them, with a real database behind the one that writes. */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,7 +8,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
 
-const TEXT = readFileSync(new URL('../../../../docs/locks.md', import.meta.url), 'utf8');
+const TEXT = readFileSync(new URL('../../../../docs/guides/locks.md', import.meta.url), 'utf8');
 const BLOCKS = [...TEXT.matchAll(/^```(js|sql)\n([\s\S]*?)^```$/gm)];
 const [PLAIN, FENCED, FEW, , COUNTER, BY_HAND] = BLOCKS.filter(([, kind]) => kind === 'js').map(
   ([, , s]) => s!,

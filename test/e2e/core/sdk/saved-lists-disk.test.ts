@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { closeSync, constants, existsSync, openSync, readdirSync, rmSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { RollFiles } from '../../../../src/client/discovery/saved-rolls.js';
+import { RollFiles } from '../../../../src/client/discovery/disk-cache.js';
 import {
   instance,
   keeping,

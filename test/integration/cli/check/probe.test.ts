@@ -6,7 +6,7 @@ import { HealthImplementation } from 'grpc-health-check';
 import { describe, expect, it } from 'vitest';
 import { probe } from '../../../../src/cli/check/probe.js';
 import type { CheckTarget } from '../../../../src/cli/parse.js';
-import { CHECK_BODY_BYTES_MAX } from '../../../../src/types/client-limits.js';
+import { CHECK_BODY_BYTES_MAX } from '../../../../src/model/client-limits.js';
 import {
   closedPort,
   grpcServer,

@@ -3,8 +3,8 @@ import { createServer } from 'node:http';
 import { expect, onTestFinished, test } from 'vitest';
 import { Caller } from '../../../../src/cli/demo/demo.js';
 import { connect } from '../../../../src/client/index.js';
-import { Harness } from '../../../support/doors/grpc/harness.js';
 import { until } from '../../../support/drill.js';
+import { Harness } from '../../../support/protocols/grpc/harness.js';
 
 test('requests under way when the demonstration ends are answered, not counted as failed', async () => {
   const harness = await Harness.start();

@@ -13,7 +13,7 @@ import {
   planMembers,
   writeEndpointFile,
 } from '../../../../src/cli/local-cluster.js';
-import { GUEST_DOORS } from '../../../../src/doors/list.js';
+import { GUEST_DOORS } from '../../../../src/protocols/definitions.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
 import { redact } from '../../../support/redact.js';
 

@@ -5,7 +5,7 @@ import {
   KubernetesSource,
   type Slice,
   Slices,
-} from '../../../../src/cli/mirror/kubernetes-source.js';
+} from '../../../../src/cli/commands/mirror/kubernetes-source.js';
 import { httpServer } from '../../../support/cli/check/servers.js';
 import { mentioning } from '../../../support/errors.js';
 

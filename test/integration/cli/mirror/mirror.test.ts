@@ -3,16 +3,16 @@
  * registers itself.
  */
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { ClusterSource } from '../../../../src/cli/mirror/cluster-source.js';
-import { Mirror } from '../../../../src/cli/mirror/mirror.js';
-import type { ReadList, Source } from '../../../../src/cli/mirror/source.js';
-import { ZooKeeperSource } from '../../../../src/cli/mirror/zookeeper-source.js';
+import { wholeSpec } from '../../../../src/catalog/spec.js';
+import { ClusterSource } from '../../../../src/cli/commands/mirror/cluster-source.js';
+import { Mirror } from '../../../../src/cli/commands/mirror/mirror.js';
+import type { ReadList, Source } from '../../../../src/cli/commands/mirror/source.js';
+import { ZooKeeperSource } from '../../../../src/cli/commands/mirror/zookeeper-source.js';
 import type { Client } from '../../../../src/client/index.js';
 import { encodeInstance, instancePath } from '../../../../src/codec/instance.js';
-import { wholeSpec } from '../../../../src/roll/spec.js';
+import { Secret } from '../../../../src/lib/secret.js';
+import type { InstanceSpec } from '../../../../src/model/instance.js';
 import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
-import type { InstanceSpec } from '../../../../src/types/instance.js';
-import { Secret } from '../../../../src/types/secret.js';
 import { until } from '../../../support/drill.js';
 
 const SERVICES = 5;

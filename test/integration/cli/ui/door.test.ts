@@ -5,8 +5,8 @@ import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { openUiDoor, Relay, type UiDoor } from '../../../../src/cli/commands/ui.js';
-import { UI_RELAY_HEADER } from '../../../../src/types/ui-headers.js';
-import { sendRaw } from '../../../support/doors/http/raw-request.js';
+import { UI_RELAY_HEADER } from '../../../../src/model/ui-headers.js';
+import { sendRaw } from '../../../support/protocols/http/raw-request.js';
 
 interface Heard {
   readonly method: string;

@@ -2,9 +2,9 @@
 
 import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { fieldsOf } from '../../../../src/catalog/split.js';
 import type { Client, ClientDescription } from '../../../../src/client/index.js';
 import { installResolver, type ResolverOptions } from '../../../../src/integrations/grpc/index.js';
-import { fieldsOf } from '../../../../src/roll/split.js';
 import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
 import { until } from '../../../support/drill.js';
 import {

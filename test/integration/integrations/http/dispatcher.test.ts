@@ -9,7 +9,7 @@ import {
   type DispatcherOptions,
   type RollDispatcher,
 } from '../../../../src/integrations/http/index.js';
-import { DISPATCHER_SERVICES_MAX } from '../../../../src/types/client-limits.js';
+import { DISPATCHER_SERVICES_MAX } from '../../../../src/model/client-limits.js';
 import { until } from '../../../support/drill.js';
 import { errorWith } from '../../../support/errors.js';
 import {

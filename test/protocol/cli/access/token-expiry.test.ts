@@ -1,16 +1,16 @@
 /** Expiring tokens: which are reported, to whom and where, and how `why` explains the departure. */
 import { createHash } from 'node:crypto';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { findAll } from '../../../../src/cli/commands/doctor/report.js';
 import { runStatus } from '../../../../src/cli/commands/status.js';
 import { describeWhy, readWhyFacts } from '../../../../src/cli/commands/why.js';
-import { findAll } from '../../../../src/cli/doctor/report.js';
 import type { Client } from '../../../../src/client/index.js';
 import { tokenText } from '../../../../src/codec/token.js';
+import { TOKEN_EXPIRED } from '../../../../src/model/audit-records.js';
 import { services } from '../../../../src/rpc/definitions.js';
-import { TOKEN_EXPIRED } from '../../../../src/types/record.js';
 import { connect } from '../../../support/client.js';
-import { HttpHarness } from '../../../support/doors/http/asking.js';
 import { mentioning } from '../../../support/errors.js';
+import { HttpHarness } from '../../../support/protocols/http/asking.js';
 
 const SECRET = 's'.repeat(43);
 const MINUTE = 60_000;

@@ -11,8 +11,8 @@ import { CAUSES } from '../../../../src/cli/errors.js';
 import { takeFirst } from '../../../../src/cli/walk.js';
 import type { Client } from '../../../../src/client/index.js';
 import { connect } from '../../../support/client.js';
-import { eventually, Harness } from '../../../support/doors/grpc/harness.js';
 import { mentioning } from '../../../support/errors.js';
+import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
 import { redact } from '../../../support/redact.js';
 
 let harness: Harness;

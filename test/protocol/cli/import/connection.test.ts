@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Connection } from '../../../../src/cli/import/zookeeper/connection.js';
-import { Frames } from '../../../../src/doors/zookeeper/jute/framing.js';
-import { GET_DATA, PING_XID } from '../../../../src/doors/zookeeper/jute/opcodes.js';
-import { Secret } from '../../../../src/types/secret.js';
+import { Secret } from '../../../../src/lib/secret.js';
+import { Frames } from '../../../../src/protocols/zookeeper/jute/framing.js';
+import { GET_DATA, PING_XID } from '../../../../src/protocols/zookeeper/jute/opcodes.js';
 
 /** Without a user and a password. */
 const NOBODY = new Secret('');

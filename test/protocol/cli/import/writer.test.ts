@@ -3,11 +3,11 @@
  * never repeated. Method: a cluster in this process, which is the live ZooKeeper as well, by its door.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type MovedNode, Tally } from '../../../../src/cli/import/lines.js';
+import { type MovedNode, Tally } from '../../../../src/cli/import/ndjson.js';
 import { TreeWriter, ZooKeeperTree } from '../../../../src/cli/import/run.js';
 import { Connection } from '../../../../src/cli/import/zookeeper/connection.js';
 import type { Client } from '../../../../src/client/index.js';
-import { Secret } from '../../../../src/types/secret.js';
+import { Secret } from '../../../../src/lib/secret.js';
 import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
 
 /** Without a user and a password. */

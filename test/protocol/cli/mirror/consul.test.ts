@@ -1,6 +1,6 @@
 /** What Consul says of an instance is read as its users mean it. */
 import { expect, test } from 'vitest';
-import { ConsulSource, consulInstance } from '../../../../src/cli/mirror/consul-source.js';
+import { ConsulSource, consulInstance } from '../../../../src/cli/commands/mirror/consul-source.js';
 import { httpServer } from '../../../support/cli/check/servers.js';
 
 const NODE = { Node: 'n1', Address: '10.0.0.1' };

@@ -1,7 +1,7 @@
 /** Goal: a receiver is told in spite of passing trouble, and not for ever. Method: real servers that fail first. */
 import type { IncomingHttpHeaders } from 'node:http';
 import { beforeEach, expect, it, vi } from 'vitest';
-import { instanceRow } from '../../../../src/cli/rows.js';
+import { instanceRow } from '../../../../src/cli/json-output.js';
 import { type Notice, postNotice, type WebhookTiming } from '../../../../src/cli/watch/hooks.js';
 import { closedPort, httpServer } from '../../../support/cli/check/servers.js';
 import { mentioning } from '../../../support/errors.js';

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { describeWhy, readWhyFacts, type WhyFacts } from '../../../../src/cli/commands/why.js';
 import type { Client } from '../../../../src/client/index.js';
-import { DEPARTURES_PER_SERVICE_MAX } from '../../../../src/types/limits.js';
+import { DEPARTURES_PER_SERVICE_MAX } from '../../../../src/model/limits.js';
 import { until } from '../../../support/drill.js';
 import { mentioning } from '../../../support/errors.js';
 import { redact } from '../../../support/redact.js';

@@ -285,8 +285,8 @@ test('no label holds an instance, whatever the instances are called', async () =
   expect(await registry.metrics()).not.toContain('named-');
 });
 
-test('docs/balancing.md lists every metric with its type, its label and what it says', () => {
-  const file = new URL('../../../../docs/balancing.md', import.meta.url);
+test('docs/guides/balancing.md lists every metric with its type, its label and what it says', () => {
+  const file = new URL('../../../../docs/guides/balancing.md', import.meta.url);
   const rows = readFileSync(file, 'utf8').match(/^\| `rollcall_client_.*$/gm);
   const wanted = TABLE.map(({ name, type, label = '', help }) => {
     const labels = label === '' ? 'service' : `service, ${label}`;

@@ -4,10 +4,11 @@
  * never counts again, nobody votes before it has caught up, and no two voters bear one name: the dead one goes before its successor
  * votes, or more would have to agree than before.
  */
+
+import type { MemberId } from '../../../../src/model/ids.js';
+import { quorumSize } from '../../../../src/model/membership.js';
+import type { Configuration, ConfiguredMember } from '../../../../src/model/raft-log.js';
 import type { Raft } from '../../../../src/raft/raft.js';
-import type { MemberId } from '../../../../src/types/ids.js';
-import type { Configuration, ConfiguredMember } from '../../../../src/types/log.js';
-import { quorumSize } from '../../../../src/types/membership.js';
 import type { Problem } from '../../parts.js';
 import type { Committed } from './committed.js';
 import type { Entries, Entry, NotedConfiguration } from './entries.js';

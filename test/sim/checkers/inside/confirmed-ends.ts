@@ -4,12 +4,12 @@
  * leader from the last touch that came to it, or from when it began to lead (S3), and no standstill of its own counts (S6).
  */
 import { decodeCommand } from '../../../../src/codec/command.js';
+import type { ExpireSession } from '../../../../src/model/command.js';
+import type { SessionId } from '../../../../src/model/ids.js';
+import type { SessionReport, SessionReportReply } from '../../../../src/model/peer-messages.js';
+import type { Run } from '../../../../src/model/raft-log.js';
+import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import type { Raft } from '../../../../src/raft/raft.js';
-import type { ExpireSession } from '../../../../src/types/command.js';
-import type { SessionId } from '../../../../src/types/ids.js';
-import type { Run } from '../../../../src/types/log.js';
-import type { RaftMessage } from '../../../../src/types/message.js';
-import type { SessionReport, SessionReportReply } from '../../../../src/types/peer.js';
 import type { Problem } from '../../parts.js';
 import { SeenRounds } from './rounds.js';
 

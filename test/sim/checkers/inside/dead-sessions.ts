@@ -2,8 +2,9 @@
  * A session that nobody keeps alive goes (I13): at the end none stands whose client last gave a sign of life, acknowledged
  * or not, longer ago than its timeout and what elections and ticks may add.
  */
-import type { Tree } from '../../../../src/tree/tree.js';
-import type { SessionInfo } from '../../../../src/types/session.js';
+
+import type { SessionInfo } from '../../../../src/model/session.js';
+import type { Tree } from '../../../../src/state/state-machine.js';
 import { RATE_ERROR } from '../../clock.js';
 import type { Problem } from '../../parts.js';
 import type { SessionRecord } from '../history.js';

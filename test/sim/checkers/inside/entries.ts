@@ -2,8 +2,8 @@
  * Every entry that was ever in any log. An index and a term name one entry, and that one has one before it: when
  * that always holds, two logs that agree at one place agree up to there (I2, log matching), however long they are.
  */
-import { decodeConfiguration } from '../../../../src/codec/run.js';
-import type { Configuration, Run, RunKind } from '../../../../src/types/log.js';
+import { decodeConfiguration } from '../../../../src/codec/log-batch.js';
+import type { Configuration, Run, RunKind } from '../../../../src/model/raft-log.js';
 import type { Problem } from '../../parts.js';
 
 export interface Entry {

@@ -2,9 +2,10 @@
  * Sees into a whole cluster: every member's log at its door, its state at every step, and what leaves it. What the
  * members have committed is kept beside them and replayed, so that what really happened is known to the end.
  */
+
+import type { Configuration } from '../../../../src/model/raft-log.js';
 import type { Raft } from '../../../../src/raft/raft.js';
 import type { Member } from '../../../../src/server/member.js';
-import type { Configuration } from '../../../../src/types/log.js';
 import type { SimCluster, StepCheck } from '../../parts.js';
 import type { SimMember } from '../../sim-member.js';
 import type { Truth } from '../history.js';

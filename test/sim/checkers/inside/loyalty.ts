@@ -3,8 +3,13 @@
  * of its connection, or an order of the leader itself ends that. What is asked of a member just then is remembered, and
  * must not be answered with yes.
  */
+
+import type {
+  RaftMessage,
+  VoteRequest,
+  VoteResponse,
+} from '../../../../src/model/raft-messages.js';
 import type { Raft } from '../../../../src/raft/raft.js';
-import type { RaftMessage, VoteRequest, VoteResponse } from '../../../../src/types/message.js';
 import type { Problem } from '../../parts.js';
 
 export interface LoyalMember {

@@ -4,10 +4,10 @@
  * ports, in the order in which it does.
  */
 
+import { asSessionId } from '../../../../src/model/ids.js';
+import type { PeerMessage } from '../../../../src/model/peer-messages.js';
+import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import type { RecoveredLog } from '../../../../src/storage/wal.js';
-import { asSessionId } from '../../../../src/types/ids.js';
-import type { RaftMessage } from '../../../../src/types/message.js';
-import type { PeerMessage } from '../../../../src/types/peer.js';
 import { RATE_ERROR } from '../../clock.js';
 import type { Problem, SimCluster, StepCheck } from '../../parts.js';
 import type { SimMember } from '../../sim-member.js';

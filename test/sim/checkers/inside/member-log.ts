@@ -2,8 +2,9 @@
  * What one member's log holds, over all its lives, as seen at its door: once what it was told to write, once what it
  * said is durable. What was durable must be there when the next life begins, votes and terms too (I5, I6).
  */
+
+import type { HardState, LogWrite, Run, SnapshotMeta } from '../../../../src/model/raft-log.js';
 import type { RecoveredLog } from '../../../../src/storage/wal.js';
-import type { HardState, LogWrite, Run, SnapshotMeta } from '../../../../src/types/log.js';
 import type { Problem } from '../../parts.js';
 import type { Entries } from './entries.js';
 import { Promised } from './promised.js';

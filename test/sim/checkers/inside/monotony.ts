@@ -1,6 +1,6 @@
 /** What never falls while a member lives (I5): its term, what it knows to be committed, its state, its history's floor. */
 import type { Raft } from '../../../../src/raft/raft.js';
-import type { Tree } from '../../../../src/tree/tree.js';
+import type { Tree } from '../../../../src/state/state-machine.js';
 import type { Problem } from '../../parts.js';
 
 type RaftMarks = Pick<Raft, 'term' | 'commitIndex' | 'trimmedIndex'>;

@@ -2,8 +2,13 @@
  * What leaves a member binds it for ever, so it must be on its disk before (I6): a vote given, and the entries that an
  * answer to an append says it has.
  */
-import type { AppendResponse, RaftMessage, VoteResponse } from '../../../../src/types/message.js';
-import type { PeerMessage } from '../../../../src/types/peer.js';
+
+import type { PeerMessage } from '../../../../src/model/peer-messages.js';
+import type {
+  AppendResponse,
+  RaftMessage,
+  VoteResponse,
+} from '../../../../src/model/raft-messages.js';
 import type { Problem } from '../../parts.js';
 import type { MemberLog } from './member-log.js';
 

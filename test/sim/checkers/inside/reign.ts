@@ -2,7 +2,7 @@
  * A leader leads while a quorum answers it (P1, R10), and sends no more than it may without an answer (R23). Counted
  * in what it sends: rounds of heartbeats and appends with entries since each of the others was heard last.
  */
-import type { RaftMessage } from '../../../../src/types/message.js';
+import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import type { Problem } from '../../parts.js';
 
 export interface ReignLimits {

@@ -3,8 +3,8 @@
  * anew.
  */
 
-import { quorumSize } from '../../../../src/types/membership.js';
-import type { RaftMessage } from '../../../../src/types/message.js';
+import { quorumSize } from '../../../../src/model/membership.js';
+import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 
 export class SeenRounds {
   term = 0;

@@ -2,7 +2,7 @@
  * Every member's state is that of the committed log, replayed from nothing (I7, I8), at every revision that it shows.
  * Now and then one is walked over as a whole: links, owners, quotas and its digest, made anew.
  */
-import type { Tree } from '../../../../src/tree/tree.js';
+import type { Tree } from '../../../../src/state/state-machine.js';
 import type { Problem } from '../../parts.js';
 
 type Digests = { digestAt(revision: number): string | undefined };

@@ -1,14 +1,15 @@
 /** The states that services with suspects went through, recorded from the committed log. */
+
+import { sideOf, splitOf } from '../../../../src/catalog/split.js';
 import { suspectTimeoutOf } from '../../../../src/codec/balancing-fields.js';
 import { isInstancePath } from '../../../../src/codec/instance.js';
 import { decodeSettings } from '../../../../src/codec/settings.js';
-import { sideOf, splitOf } from '../../../../src/roll/split.js';
-import type { Tree } from '../../../../src/tree/tree.js';
-import type { CommandBody, EntryContext } from '../../../../src/types/command.js';
-import type { TreeEvent } from '../../../../src/types/event.js';
-import { type Instance, isHealthy } from '../../../../src/types/instance.js';
-import { parentPath } from '../../../../src/types/path.js';
-import { NO_SETTINGS } from '../../../../src/types/settings.js';
+import type { CommandBody, EntryContext } from '../../../../src/model/command.js';
+import type { TreeEvent } from '../../../../src/model/event.js';
+import { type Instance, isHealthy } from '../../../../src/model/instance.js';
+import { parentPath } from '../../../../src/model/path.js';
+import { NO_SETTINGS } from '../../../../src/model/settings.js';
+import type { Tree } from '../../../../src/state/state-machine.js';
 
 /** A committed entry, with what applying it did. */
 export interface Commit extends EntryContext {

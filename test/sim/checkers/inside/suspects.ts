@@ -4,7 +4,7 @@
  * while the leader is stable: after the faults have ended, in the last term.
  */
 import { decodePlace, isInstancePath } from '../../../../src/codec/instance.js';
-import type { Tree } from '../../../../src/tree/tree.js';
+import type { Tree } from '../../../../src/state/state-machine.js';
 import { RATE_ERROR } from '../../clock.js';
 import type { Problem } from '../../parts.js';
 import { type Commit, type SeenSuspect, type Snapshot, SuspectHistory } from './suspect-history.js';

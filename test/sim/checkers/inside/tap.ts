@@ -2,11 +2,12 @@
  * Looks on between a member, its log and its links, for whoever must know what was said when and what was durable by
  * then. It changes nothing: not what passes, not when, and not in which order.
  */
+
+import type { MemberId } from '../../../../src/model/ids.js';
+import type { PeerMessage } from '../../../../src/model/peer-messages.js';
+import type { LogWrite, SnapshotMeta } from '../../../../src/model/raft-log.js';
 import type { LogStore, RecoveredLog } from '../../../../src/storage/wal.js';
 import type { TransportHandler } from '../../../../src/transport/transport.js';
-import type { MemberId } from '../../../../src/types/ids.js';
-import type { LogWrite, SnapshotMeta } from '../../../../src/types/log.js';
-import type { PeerMessage } from '../../../../src/types/peer.js';
 import type { Decorator } from '../../sim-member.js';
 
 export interface MemberTap {

@@ -1,6 +1,7 @@
 /** Which term the entry at each index of a log has: all that is needed to tell one entry from another. */
+
+import type { LogWrite, Run } from '../../../../src/model/raft-log.js';
 import type { RecoveredLog } from '../../../../src/storage/wal.js';
-import type { LogWrite, Run } from '../../../../src/types/log.js';
 
 /** The term of each entry behind a base. */
 export class Terms {

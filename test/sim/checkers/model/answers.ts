@@ -1,8 +1,9 @@
 /** What a read should have answered at a revision, from the versions of all nodes. */
+
+import { PAGE_BYTES_MAX, PAGE_NODES_MAX } from '../../../../src/model/limits.js';
+import type { TreeNode } from '../../../../src/model/node.js';
+import { comparePaths, nameOf } from '../../../../src/model/path.js';
 import type { Answer, Query } from '../../../../src/server/query.js';
-import { PAGE_BYTES_MAX, PAGE_NODES_MAX } from '../../../../src/types/limits.js';
-import type { TreeNode } from '../../../../src/types/node.js';
-import { comparePaths, nameOf } from '../../../../src/types/path.js';
 import { textsOf } from '../../../support/names.js';
 import { listDifference, nodeDifference, statDifference } from './equal.js';
 import type { Versions } from './versions.js';

@@ -7,10 +7,10 @@ import type {
   SetOverride,
   SetSettings,
   UpdateInstance,
-} from '../../../../src/types/command.js';
-import { asRevision } from '../../../../src/types/ids.js';
-import type { TreeNode } from '../../../../src/types/node.js';
-import type { Outcome, Refused } from '../../../../src/types/outcome.js';
+} from '../../../../src/model/command.js';
+import { asRevision } from '../../../../src/model/ids.js';
+import type { TreeNode } from '../../../../src/model/node.js';
+import type { Outcome, Refused } from '../../../../src/model/outcome.js';
 import { refused, type Work } from './work.js';
 
 const ROOT = '/services';

@@ -1,7 +1,7 @@
 /** What is the same as what: of an event or an outcome all that is promised, and nothing that is a member's own. */
-import type { EventBatch, TreeEvent } from '../../../../src/types/event.js';
-import type { NodeStat, Override, TreeNode } from '../../../../src/types/node.js';
-import type { Outcome } from '../../../../src/types/outcome.js';
+import type { EventBatch, TreeEvent } from '../../../../src/model/event.js';
+import type { NodeStat, Override, TreeNode } from '../../../../src/model/node.js';
+import type { Outcome } from '../../../../src/model/outcome.js';
 
 export function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
   if (a === b) return true;

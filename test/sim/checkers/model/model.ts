@@ -3,12 +3,12 @@
  * led by the events instead, and asked what each known request would have done.
  */
 import { encodeBody } from '../../../../src/codec/command.js';
-import type { CommandBody } from '../../../../src/types/command.js';
-import type { EventBatch, TreeEvent } from '../../../../src/types/event.js';
-import { asRevision } from '../../../../src/types/ids.js';
-import type { TreeNode } from '../../../../src/types/node.js';
-import type { Outcome } from '../../../../src/types/outcome.js';
-import { parentPath } from '../../../../src/types/path.js';
+import type { CommandBody } from '../../../../src/model/command.js';
+import type { EventBatch, TreeEvent } from '../../../../src/model/event.js';
+import { asRevision } from '../../../../src/model/ids.js';
+import type { TreeNode } from '../../../../src/model/node.js';
+import type { Outcome } from '../../../../src/model/outcome.js';
+import { parentPath } from '../../../../src/model/path.js';
 import type { AppliedEntry } from '../history.js';
 import * as catalog from './catalog.js';
 import { nodeDifference } from './equal.js';

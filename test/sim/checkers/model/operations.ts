@@ -13,8 +13,8 @@ import type {
   SetQuota,
   Transact,
   TransactOperation,
-} from '../../../../src/types/command.js';
-import type { TreeNode } from '../../../../src/types/node.js';
+} from '../../../../src/model/command.js';
+import type { TreeNode } from '../../../../src/model/node.js';
 import type {
   Checked,
   Created,
@@ -23,8 +23,8 @@ import type {
   Outcome,
   Refused,
   TransactResult,
-} from '../../../../src/types/outcome.js';
-import { comparePaths, parentPath } from '../../../../src/types/path.js';
+} from '../../../../src/model/outcome.js';
+import { comparePaths, parentPath } from '../../../../src/model/path.js';
 import { sameBytes } from './equal.js';
 import { refused, Work } from './work.js';
 

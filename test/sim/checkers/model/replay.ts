@@ -3,11 +3,11 @@
  * whose revision is known) is put to the model and must have come to what the model says. From the first
  * difference on the truth leads, so that what follows is judged by what really happened.
  */
-import type { CommandBody } from '../../../../src/types/command.js';
-import type { EventBatch, TreeEvent } from '../../../../src/types/event.js';
-import type { TreeNode } from '../../../../src/types/node.js';
-import type { Outcome } from '../../../../src/types/outcome.js';
-import { comparePaths } from '../../../../src/types/path.js';
+import type { CommandBody } from '../../../../src/model/command.js';
+import type { EventBatch, TreeEvent } from '../../../../src/model/event.js';
+import type { TreeNode } from '../../../../src/model/node.js';
+import type { Outcome } from '../../../../src/model/outcome.js';
+import { comparePaths } from '../../../../src/model/path.js';
 import type { AppliedEntry, History, OperationRecord, Violation } from '../history.js';
 import { batchDifference, eventsAt, listDifference, outcomeDifference } from './equal.js';
 import { type Decided, Model } from './model.js';

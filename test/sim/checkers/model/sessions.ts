@@ -5,11 +5,11 @@ import type {
   DetachSession,
   ExpireSession,
   OpenSession,
-} from '../../../../src/types/command.js';
-import type { Cause } from '../../../../src/types/event.js';
-import { asSessionId } from '../../../../src/types/ids.js';
-import type { Outcome } from '../../../../src/types/outcome.js';
-import { comparePaths } from '../../../../src/types/path.js';
+} from '../../../../src/model/command.js';
+import type { Cause } from '../../../../src/model/event.js';
+import { asSessionId } from '../../../../src/model/ids.js';
+import type { Outcome } from '../../../../src/model/outcome.js';
+import { comparePaths } from '../../../../src/model/path.js';
 import type { AppliedEntry } from '../history.js';
 import * as suspects from './suspects.js';
 import { type ModelSession, refused, type Work } from './work.js';

@@ -7,12 +7,12 @@ import {
   suspectData,
 } from '../../../../src/codec/instance.js';
 import { decodeSettings } from '../../../../src/codec/settings.js';
-import type { DropSuspects, ReportTimeout, UpdateSuspect } from '../../../../src/types/command.js';
-import type { TreeEvent } from '../../../../src/types/event.js';
-import { SUSPECT_TIMEOUT_MS_MAX } from '../../../../src/types/limits.js';
-import type { TreeNode } from '../../../../src/types/node.js';
-import type { Outcome } from '../../../../src/types/outcome.js';
-import { comparePaths, parentPath } from '../../../../src/types/path.js';
+import type { DropSuspects, ReportTimeout, UpdateSuspect } from '../../../../src/model/command.js';
+import type { TreeEvent } from '../../../../src/model/event.js';
+import { SUSPECT_TIMEOUT_MS_MAX } from '../../../../src/model/limits.js';
+import type { TreeNode } from '../../../../src/model/node.js';
+import type { Outcome } from '../../../../src/model/outcome.js';
+import { comparePaths, parentPath } from '../../../../src/model/path.js';
 import { type ModelState, type ModelSuspect, refused, type Work } from './work.js';
 
 const DONE: Outcome = { type: 'done' };

@@ -2,8 +2,8 @@
  * Every node as it was at every revision, written in the order of revisions and read at any. What it returns
  * never changes afterwards.
  */
-import type { TreeNode } from '../../../../src/types/node.js';
-import { compareNames, comparePaths, parentPath } from '../../../../src/types/path.js';
+import type { TreeNode } from '../../../../src/model/node.js';
+import { compareNames, comparePaths, parentPath } from '../../../../src/model/path.js';
 import { isMeant } from './equal.js';
 
 interface Version {

@@ -2,11 +2,11 @@
  * What one entry does to the model's state: nothing of it is there before `commit`. The model shares the types
  * and the words of paths with the tree that it judges, and not a line of how anything is decided.
  */
-import type { Cause, EventType, TreeEvent } from '../../../../src/types/event.js';
-import { asRevision, asSessionId } from '../../../../src/types/ids.js';
-import type { NodeStat, Override, QuotaLimits, TreeNode } from '../../../../src/types/node.js';
-import type { Outcome, Refused } from '../../../../src/types/outcome.js';
-import { isWithin, parentPath } from '../../../../src/types/path.js';
+import type { Cause, EventType, TreeEvent } from '../../../../src/model/event.js';
+import { asRevision, asSessionId } from '../../../../src/model/ids.js';
+import type { NodeStat, Override, QuotaLimits, TreeNode } from '../../../../src/model/node.js';
+import type { Outcome, Refused } from '../../../../src/model/outcome.js';
+import { isWithin, parentPath } from '../../../../src/model/path.js';
 import type { Versions } from './versions.js';
 
 export interface ModelSession {

@@ -2,11 +2,12 @@
  * Histories for the tests of the checkers: the production tree, asked one request after the other by clients that
  * are recorded as any others are. Everything is right; a test then breaks what it wants found.
  */
+
+import type { CommandBody } from '../../../../src/model/command.js';
+import type { EventBatch } from '../../../../src/model/event.js';
+import { asRevision } from '../../../../src/model/ids.js';
 import type { Answer, Query } from '../../../../src/server/query.js';
-import type { CommandBody } from '../../../../src/types/command.js';
-import type { EventBatch } from '../../../../src/types/event.js';
-import { asRevision } from '../../../../src/types/ids.js';
-import { commandOf, Driver, openBody } from '../../../support/tree/driver.js';
+import { commandOf, Driver, openBody } from '../../../support/state/driver.js';
 import type { AppliedEntry, History, OperationRecord } from '../history.js';
 import { isMeant } from '../model/equal.js';
 import { type ClientRecorder, Recorder, type WatchTerms } from '../recorder.js';

@@ -1,10 +1,10 @@
 /** Situations for the checks that look inside a cluster: logs and members of our own making, and what was said of them. */
 
+import { asIndex, asMemberId, asTerm } from '../../../../src/model/ids.js';
+import type { HardState, Run } from '../../../../src/model/raft-log.js';
 import { commandRun } from '../../../../src/raft/log.js';
 import type { Raft } from '../../../../src/raft/raft.js';
 import type { RecoveredLog } from '../../../../src/storage/wal.js';
-import { asIndex, asMemberId, asTerm } from '../../../../src/types/ids.js';
-import type { HardState, Run } from '../../../../src/types/log.js';
 import { Committed } from '../inside/committed.js';
 import { Entries } from '../inside/entries.js';
 import { MemberLog } from '../inside/member-log.js';

@@ -1,5 +1,5 @@
 /** What there was to be told of each place: the truth, filtered once for all watches of the same place. */
-import type { EventBatch } from '../../../../src/types/event.js';
+import type { EventBatch } from '../../../../src/model/event.js';
 import type { History, WatchRecord } from '../history.js';
 import { isMeant } from '../model/equal.js';
 import { count } from '../windows.js';

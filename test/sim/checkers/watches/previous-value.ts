@@ -1,5 +1,5 @@
 /** A deleted node is shown as it was last: data, stat and all. */
-import type { TreeEvent } from '../../../../src/types/event.js';
+import type { TreeEvent } from '../../../../src/model/event.js';
 import { nodeDifference } from '../model/equal.js';
 import { type Replay, replayOf } from '../model/replay.js';
 import { watchChecker } from './steps.js';

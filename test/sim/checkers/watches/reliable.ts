@@ -2,7 +2,7 @@
  * Nothing is left out between what is shown and what was shown before; only a snapshot that says so may skip, and
  * it is the whole state of its revision (contract W1, W7).
  */
-import { comparePaths } from '../../../../src/types/path.js';
+import { comparePaths } from '../../../../src/model/path.js';
 import type { History, WatchItem, WatchRecord } from '../history.js';
 import { batchDifference, listDifference } from '../model/equal.js';
 import { replayOf } from '../model/replay.js';

@@ -2,11 +2,12 @@
  * Some directories with what stands in them, changed in place and taken back: what can be known of nodes without
  * believing any revision: names, data, versions, owners, and how many were ever made below each directory.
  */
+
+import type { Create, Guard, SetData, TransactOperation } from '../../../../src/model/command.js';
+import type { NodeKind, TreeNode } from '../../../../src/model/node.js';
+import type { Outcome } from '../../../../src/model/outcome.js';
+import { isWithin, parentPath } from '../../../../src/model/path.js';
 import type { Answer, Query } from '../../../../src/server/query.js';
-import type { Create, Guard, SetData, TransactOperation } from '../../../../src/types/command.js';
-import type { NodeKind, TreeNode } from '../../../../src/types/node.js';
-import type { Outcome } from '../../../../src/types/outcome.js';
-import { isWithin, parentPath } from '../../../../src/types/path.js';
 import { type SearchState, type Step, scatter } from './search.js';
 
 export interface Entry {

@@ -4,8 +4,8 @@
  * transaction touches belong together. What is done to the roll or to access lists, by leaders or by those whom
  * nobody records, is not judged here.
  */
-import type { CommandBody } from '../../../../src/types/command.js';
-import { parentPath } from '../../../../src/types/path.js';
+import type { CommandBody } from '../../../../src/model/command.js';
+import { parentPath } from '../../../../src/model/path.js';
 import type { History, OperationRecord } from '../history.js';
 import { keyOf } from '../model/model.js';
 import { type Replay, replayOf, revisionOf } from '../model/replay.js';

@@ -1,6 +1,6 @@
 /** What single operations are to the search: what they do, where, and what must come of it. */
-import type { CommandBody, TreeOperation } from '../../../../src/types/command.js';
-import { parentPath } from '../../../../src/types/path.js';
+import type { CommandBody, TreeOperation } from '../../../../src/model/command.js';
+import { parentPath } from '../../../../src/model/path.js';
 import type { OperationRecord } from '../history.js';
 import { type Act, type DirectoryStep, refusalOf } from './directory.js';
 

@@ -1,6 +1,6 @@
 /** What there was to be told of in ZooKeeper's terms, from the truth, and which kinds of watches it concerns. */
-import type { EventBatch, TreeEvent } from '../../../../src/types/event.js';
-import { parentPath } from '../../../../src/types/path.js';
+import type { EventBatch, TreeEvent } from '../../../../src/model/event.js';
+import { parentPath } from '../../../../src/model/path.js';
 import { count } from '../windows.js';
 import type { Told } from './log.js';
 

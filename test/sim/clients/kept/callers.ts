@@ -2,10 +2,11 @@
  * One caller at each member, who tells it how his calls went. What that member says of them afterwards, by service, by instance and by
  * minute, is held against what he has told (T1).
  */
+
+import { CallTimes } from '../../../../src/lib/latency-histogram.js';
+import type { CallsFigures } from '../../../../src/model/call-stats.js';
+import { CALLS_MINUTES } from '../../../../src/model/limits.js';
 import type { Sink } from '../../../../src/server/service.js';
-import { CallTimes } from '../../../../src/types/call-times.js';
-import type { CallsFigures } from '../../../../src/types/calls.js';
-import { CALLS_MINUTES } from '../../../../src/types/limits.js';
 import type { SimCluster } from '../../parts.js';
 import type { Life } from '../../sim-member.js';
 import { SeededRandom } from '../../world.js';

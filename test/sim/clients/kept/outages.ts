@@ -3,11 +3,11 @@
  * and ended (M1 to M5). Each program is one service. Faults alone hardly ever cause this: every new
  * leader restarts the session timers.
  */
-import { faultsTo } from '../../../../src/api/attach.js';
-import { converse } from '../../../../src/api/conversation.js';
+import { faultsTo } from '../../../../src/api/fault-isolation.js';
+import { converse } from '../../../../src/api/local-client.js';
 import { SUSPECT_TIMEOUT } from '../../../../src/codec/balancing-fields.js';
 import { encodeSettings } from '../../../../src/codec/settings.js';
-import { isRollcallError } from '../../../../src/types/errors.js';
+import { isRollcallError } from '../../../../src/model/errors.js';
 import { timeOf } from '../../clock.js';
 import type { Fleet, SimCluster, SimProgram } from '../../parts.js';
 import type { Life, SimMember } from '../../sim-member.js';

@@ -2,11 +2,12 @@
  * Readers that ask each member again and again who is there, as those who poll over HTTP do. What they are shown is held against
  * what really was at that revision (K4).
  */
-import { faultsTo } from '../../../../src/api/attach.js';
-import { Pulse } from '../../../../src/api/pulse.js';
-import { Rolls } from '../../../../src/api/rolls.js';
-import type { RollSet } from '../../../../src/roll/port.js';
-import { isRollcallError } from '../../../../src/types/errors.js';
+
+import { Rolls } from '../../../../src/api/cache/catalog-cache.js';
+import { faultsTo } from '../../../../src/api/fault-isolation.js';
+import { Pulse } from '../../../../src/api/shared-ticker.js';
+import type { RollSet } from '../../../../src/catalog/catalog-reader.js';
+import { isRollcallError } from '../../../../src/model/errors.js';
 import { erasOf } from '../../checkers/steps.js';
 import { timeOf } from '../../clock.js';
 import type { SimCluster } from '../../parts.js';

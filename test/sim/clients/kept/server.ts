@@ -1,11 +1,11 @@
 /** One of them: registers by `Catalog.Keep`, each time through a connection of its own, as a script would. */
-import type { CallContext } from '../../../../src/api/attach.js';
-import { KeptRegistrations } from '../../../../src/api/kept.js';
+import type { CallContext } from '../../../../src/api/fault-isolation.js';
+import { KeptRegistrations } from '../../../../src/api/ttl-registration.js';
 import { instancePath } from '../../../../src/codec/instance.js';
+import type { Time } from '../../../../src/lib/environment.js';
+import { historyToken } from '../../../../src/model/cluster-epoch.js';
+import { isRollcallError } from '../../../../src/model/errors.js';
 import { services } from '../../../../src/rpc/definitions.js';
-import { isRollcallError } from '../../../../src/types/errors.js';
-import { historyToken } from '../../../../src/types/history.js';
-import type { Time } from '../../../../src/types/ports.js';
 import type { ClientRecorder, SessionRecorder } from '../../checkers/recorder.js';
 import { timeOf } from '../../clock.js';
 import type { SimCluster, SimProgram } from '../../parts.js';

@@ -3,9 +3,9 @@
  * it stands still and dies with that. What is behind it is a door of the member, with virtual time as its ports.
  */
 
-import type { Ports } from '../../../../src/doors/ports.js';
+import type { Logger } from '../../../../src/lib/environment.js';
+import type { Ports } from '../../../../src/protocols/environment.js';
 import type { Service } from '../../../../src/server/service.js';
-import type { Logger } from '../../../../src/types/ports.js';
 import { timeOf } from '../../clock.js';
 import type { SimProcess } from '../../process.js';
 import type { SeededRandom, World } from '../../world.js';

@@ -10,9 +10,9 @@ import type {
   Guard,
   TransactOperation,
   TreeOperation,
-} from '../../../../src/types/command.js';
-import { asSessionId, type Revision } from '../../../../src/types/ids.js';
-import type { Outcome } from '../../../../src/types/outcome.js';
+} from '../../../../src/model/command.js';
+import { asSessionId, type Revision } from '../../../../src/model/ids.js';
+import type { Outcome } from '../../../../src/model/outcome.js';
 import { spec } from '../../../support/instance.js';
 import type { SeededRandom } from '../../world.js';
 

@@ -3,10 +3,11 @@
  * watches, moves to another member when one falls silent, and writes down what it was promised. It keeps the rules of
  * the protocol itself, but for messages that arrive late or twice.
  */
+
+import type { ErrorCode } from '../../../../src/model/errors.js';
+import type { SessionId } from '../../../../src/model/ids.js';
+import type { Outcome, SessionAttached } from '../../../../src/model/outcome.js';
 import type { Delivery } from '../../../../src/server/service.js';
-import type { ErrorCode } from '../../../../src/types/errors.js';
-import type { SessionId } from '../../../../src/types/ids.js';
-import type { Outcome, SessionAttached } from '../../../../src/types/outcome.js';
 import type { ClientRecorder, SessionRecorder } from '../../checkers/recorder.js';
 import type { SimCluster, SimProgram } from '../../parts.js';
 import type { SeededRandom } from '../../world.js';

@@ -1,5 +1,5 @@
 /** What a client must find in the end, after healing: its session, and all that its watches were to tell it. */
-import type { SessionId } from '../../../../src/types/ids.js';
+import type { SessionId } from '../../../../src/model/ids.js';
 import type { SimCluster } from '../../parts.js';
 import type { RawWatch } from './watch.js';
 

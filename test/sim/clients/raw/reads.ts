@@ -1,7 +1,8 @@
 /** What one client reads, of its own and of what all share, and what it learns from that for its next changes. */
+
+import type { ErrorCode } from '../../../../src/model/errors.js';
+import { asRevision } from '../../../../src/model/ids.js';
 import type { Answer, Query } from '../../../../src/server/query.js';
-import type { ErrorCode } from '../../../../src/types/errors.js';
-import { asRevision } from '../../../../src/types/ids.js';
 import type { Seen } from '../../checkers/history.js';
 import type { ClientRecorder } from '../../checkers/recorder.js';
 import type { SeededRandom } from '../../world.js';

@@ -2,10 +2,11 @@
  * One watch of a client over all its connections: it believes every delivery, writes it down as its application would
  * be shown it, and asks each new member for what it has not seen. It judges nothing.
  */
+
+import type { EventBatch } from '../../../../src/model/event.js';
+import { asRevision } from '../../../../src/model/ids.js';
+import type { TreeNode } from '../../../../src/model/node.js';
 import type { Delivery, WatchScope } from '../../../../src/server/service.js';
-import type { EventBatch } from '../../../../src/types/event.js';
-import { asRevision } from '../../../../src/types/ids.js';
-import type { TreeNode } from '../../../../src/types/node.js';
 import type { WatchRecorder } from '../../checkers/watch-recorder.js';
 import type { Question } from './link.js';
 

@@ -3,9 +3,9 @@
  * are answered, and answered once. Who waits for one gives up at its deadline, and the change stays on its way.
  */
 import { encodeBody } from '../../../../src/codec/command.js';
-import type { CommandBody } from '../../../../src/types/command.js';
-import type { ErrorCode } from '../../../../src/types/errors.js';
-import type { Outcome, Refused } from '../../../../src/types/outcome.js';
+import type { CommandBody } from '../../../../src/model/command.js';
+import type { ErrorCode } from '../../../../src/model/errors.js';
+import type { Outcome, Refused } from '../../../../src/model/outcome.js';
 import type { Seen } from '../../checkers/history.js';
 import type { ClientRecorder } from '../../checkers/recorder.js';
 import type { Link, Question, Reply, Waiting } from './link.js';

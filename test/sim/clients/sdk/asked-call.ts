@@ -2,9 +2,9 @@
 import type { Metadata } from '@grpc/grpc-js';
 import type { AskTerms } from '../../../../src/client/core/channel.js';
 import { meantFor } from '../../../../src/client/core/grpc-channel.js';
-import type { CallStatus } from '../../../../src/doors/grpc/status.js';
-import type { Method, Outgoing } from '../../../../src/rpc/shapes.js';
-import type { Time } from '../../../../src/types/ports.js';
+import type { Time } from '../../../../src/lib/environment.js';
+import type { CallStatus } from '../../../../src/protocols/grpc/status.js';
+import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
 import type { Link } from '../net/link.js';
 import type { MemberEnd } from './member-end.js';
 

@@ -10,10 +10,10 @@ import type {
   StreamHandler,
 } from '../../../../src/client/core/channel.js';
 import { callFailure, ToldHistory } from '../../../../src/client/core/grpc-channel.js';
-import type { Method, Outgoing } from '../../../../src/rpc/shapes.js';
-import { RollcallError } from '../../../../src/types/errors.js';
-import type { History } from '../../../../src/types/history.js';
-import type { Time } from '../../../../src/types/ports.js';
+import type { Time } from '../../../../src/lib/environment.js';
+import type { History } from '../../../../src/model/cluster-epoch.js';
+import { RollcallError } from '../../../../src/model/errors.js';
+import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
 import type { Caller, ClientNet } from '../net/client-net.js';
 import type { Link } from '../net/link.js';
 import { AskedCall, type Outcome } from './asked-call.js';

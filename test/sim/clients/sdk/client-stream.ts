@@ -6,11 +6,11 @@ import {
   streamFailure,
   type ToldHistory,
 } from '../../../../src/client/core/grpc-channel.js';
-import type { CallStatus } from '../../../../src/doors/grpc/status.js';
 import type * as wire from '../../../../src/gen/index.js';
+import type { Time } from '../../../../src/lib/environment.js';
+import type { CallStatus } from '../../../../src/protocols/grpc/status.js';
 import { services } from '../../../../src/rpc/definitions.js';
-import type { Outgoing } from '../../../../src/rpc/shapes.js';
-import type { Time } from '../../../../src/types/ports.js';
+import type { Outgoing } from '../../../../src/rpc/message-types.js';
 import type { Problem } from '../../parts.js';
 import type { Link } from '../net/link.js';
 import { DROPPED } from './asked-call.js';

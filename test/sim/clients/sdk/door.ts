@@ -1,8 +1,8 @@
 /** The gRPC door of one life of a member, in virtual time: the production handlers over connections in memory. */
-import { createContext, type GrpcContext } from '../../../../src/doors/grpc/context.js';
-import { handled } from '../../../../src/doors/grpc/handled.js';
-import { moving } from '../../../../src/doors/grpc/status.js';
-import type { Method } from '../../../../src/rpc/shapes.js';
+import { createContext, type GrpcContext } from '../../../../src/protocols/grpc/context.js';
+import { handled } from '../../../../src/protocols/grpc/services.js';
+import { moving } from '../../../../src/protocols/grpc/status.js';
+import type { Method } from '../../../../src/rpc/message-types.js';
 import { type DoorTerms, FAULTS, METRICS, MemberDoor } from '../net/door.js';
 import type { Link } from '../net/link.js';
 import { MemberEnd } from './member-end.js';

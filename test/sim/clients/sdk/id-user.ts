@@ -1,7 +1,7 @@
 /** Makes ids now and then, as an application that stores rows does. No id comes twice, whoever made it, and those of one maker rise. */
 import type { Ids } from '../../../../src/client/index.js';
 import { createIds } from '../../../../src/client/recipes/ids.js';
-import { isRollcallError } from '../../../../src/types/errors.js';
+import { isRollcallError } from '../../../../src/model/errors.js';
 import type { SeededRandom } from '../../world.js';
 import type { Machine } from './machine.js';
 import { told, type Work } from './program.js';

@@ -4,11 +4,11 @@
  */
 import { RollcallClient } from '../../../../src/client/client.js';
 import { Endpoints } from '../../../../src/client/core/endpoints.js';
-import { Dials } from '../../../../src/client/core/links.js';
+import { Dials } from '../../../../src/client/core/member-connections.js';
 import type { Client } from '../../../../src/client/index.js';
 import { clientTerms } from '../../../../src/client/options.js';
-import type { TreeNode } from '../../../../src/types/node.js';
-import type { Time } from '../../../../src/types/ports.js';
+import type { Time } from '../../../../src/lib/environment.js';
+import type { TreeNode } from '../../../../src/model/node.js';
 import type { ClientRecorder } from '../../checkers/recorder.js';
 import { drawRate, timeOf } from '../../clock.js';
 import type { SimCluster } from '../../parts.js';

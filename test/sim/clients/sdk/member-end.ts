@@ -3,9 +3,9 @@
  * comes and hands out what the handlers have encoded; how a call ends is shown to them as in production.
  */
 import type { Metadata } from '@grpc/grpc-js';
-import type { CallStatus } from '../../../../src/doors/grpc/status.js';
-import { roomOf } from '../../../../src/doors/grpc/wire/unsent-room.js';
-import type { Method } from '../../../../src/rpc/shapes.js';
+import type { CallStatus } from '../../../../src/protocols/grpc/status.js';
+import { roomOf } from '../../../../src/protocols/grpc/wire/send-budget.js';
+import type { Method } from '../../../../src/rpc/message-types.js';
 import type { MemberSide } from '../net/door.js';
 import type { Link, LinkEnd } from '../net/link.js';
 import type { GrpcDoor } from './door.js';

@@ -1,7 +1,7 @@
 /** What was on the roll of a service at each revision, from the changes that really were. */
 import { decodeInstance, servicePath } from '../../../../src/codec/instance.js';
-import type { Instance } from '../../../../src/types/instance.js';
-import { parentPath } from '../../../../src/types/path.js';
+import type { Instance } from '../../../../src/model/instance.js';
+import { parentPath } from '../../../../src/model/path.js';
 import type { Truth } from '../../checkers/history.js';
 
 /** Who is there, in the order of joining, and by which claim. */

@@ -2,13 +2,14 @@
  * Calls a service of which two versions run side by side, reports how that goes, and now and then leads a rollout of the new one. Its share
  * grows only after callers got enough answers from it under the share before (T2).
  */
-import { conduct } from '../../../../src/cli/rollout/act.js';
+
+import { isOver, rolloutFields, rolloutOf } from '../../../../src/catalog/rollout.js';
+import { ANSWERS_MIN, initialBaseline } from '../../../../src/catalog/rollout-baseline.js';
+import { DEFAULT_LIMITS } from '../../../../src/catalog/rollout-verdict.js';
+import { stageOf } from '../../../../src/catalog/split.js';
+import { conduct } from '../../../../src/cli/rollout/apply-step.js';
 import type { Discovery } from '../../../../src/client/index.js';
-import { isOver, rolloutFields, rolloutOf } from '../../../../src/roll/rollout.js';
-import { ANSWERS_MIN, initialBaseline } from '../../../../src/roll/rollout-baseline.js';
-import { DEFAULT_LIMITS } from '../../../../src/roll/rollout-verdict.js';
-import { stageOf } from '../../../../src/roll/split.js';
-import type { Rollout } from '../../../../src/types/rollout.js';
+import type { Rollout } from '../../../../src/model/rollout.js';
 import type { SeededRandom } from '../../world.js';
 import type { Machine } from './machine.js';
 import { told, type Work } from './program.js';

@@ -4,8 +4,8 @@
  */
 import { EventEmitter } from 'node:events';
 import { Metadata } from '@grpc/grpc-js';
-import type { CallStatus } from '../../../../src/doors/grpc/status.js';
-import type { Method } from '../../../../src/rpc/shapes.js';
+import type { CallStatus } from '../../../../src/protocols/grpc/status.js';
+import type { Method } from '../../../../src/rpc/message-types.js';
 
 export interface ServerCallTerms {
   readonly method: Method<unknown, unknown>;

@@ -3,11 +3,12 @@
  * from the seed, his key and the weight alone, for all callers; who has the new one keeps it while the weight grows; and no
  * call goes by older settings than its caller has seen (T3).
  */
+
+import { wholeSpec } from '../../../../src/catalog/spec.js';
+import { fieldsOf, splitOf } from '../../../../src/catalog/split.js';
 import type { Discovery } from '../../../../src/client/index.js';
 import { encodeInstance } from '../../../../src/codec/instance.js';
-import { wholeSpec } from '../../../../src/roll/spec.js';
-import { fieldsOf, splitOf } from '../../../../src/roll/split.js';
-import type { Split } from '../../../../src/types/split.js';
+import type { Split } from '../../../../src/model/split.js';
 import type { SeededRandom } from '../../world.js';
 import type { Machine } from './machine.js';
 import { told, type Work } from './program.js';

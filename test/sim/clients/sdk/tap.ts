@@ -4,7 +4,7 @@
  * application is told none of this; the checkers need it.
  */
 import type * as wire from '../../../../src/gen/index.js';
-import type { Outgoing } from '../../../../src/rpc/shapes.js';
+import type { Outgoing } from '../../../../src/rpc/message-types.js';
 import type { ClientRecorder, SessionRecorder } from '../../checkers/recorder.js';
 
 export interface StreamTap {

@@ -8,7 +8,7 @@ import {
   type Create,
   type SetData,
   type TreeOperation,
-} from '../../../../src/types/command.js';
+} from '../../../../src/model/command.js';
 import { RecordedTree } from '../../../support/rig-recorded.js';
 import type { Seen } from '../../checkers/history.js';
 import type { SeededRandom } from '../../world.js';

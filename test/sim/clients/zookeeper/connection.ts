@@ -2,7 +2,7 @@
  * One connection of a client of ZooKeeper's protocol: bytes in both directions, cut into pieces as networks do.
  * Greets, and says then what it is told to say; nothing is repeated.
  */
-import { Frames } from '../../../../src/doors/zookeeper/jute/framing.js';
+import { Frames } from '../../../../src/protocols/zookeeper/jute/framing.js';
 import { WireReader, WireWriter } from '../../../support/zookeeper/wire.js';
 import type { SeededRandom } from '../../world.js';
 import type { Caller, ClientNet } from '../net/client-net.js';

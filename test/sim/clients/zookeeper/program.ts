@@ -1,7 +1,7 @@
 /** A program on a machine of its own that speaks ZooKeeper's protocol: it asks, several things at once, and watches. */
 
-import { asSessionId } from '../../../../src/types/ids.js';
-import { REQUEST_TIMEOUT_MS_DEFAULT } from '../../../../src/types/limits.js';
+import { asSessionId } from '../../../../src/model/ids.js';
+import { REQUEST_TIMEOUT_MS_DEFAULT } from '../../../../src/model/limits.js';
 import type { Ask } from '../../../support/zookeeper/asks.js';
 import type { Seen } from '../../checkers/history.js';
 import type { ClientRecorder } from '../../checkers/recorder.js';

@@ -2,7 +2,7 @@
  * The socket at a member's end of a simulated connection: what it is given leaves in order, and what comes waits
  * while nobody wants to read. As a real one it tells of the end, whoever brought it about.
  */
-import type { Wire, ZooKeeperConnection } from '../../../../src/doors/zookeeper/connection.js';
+import type { Wire, ZooKeeperConnection } from '../../../../src/protocols/zookeeper/connection.js';
 import type { MemberDoor, MemberSide } from '../net/door.js';
 import type { Link, LinkEnd } from '../net/link.js';
 

@@ -2,11 +2,12 @@
  * What a client of ZooKeeper asks and is told, in the words in which all histories are written: the same checkers
  * judge it. Fields that its protocol does not show are left out, and are not compared.
  */
+
+import type { Create, TransactOperation } from '../../../../src/model/command.js';
+import type { RefusalCode } from '../../../../src/model/errors.js';
+import type { NodeKind, NodeStat } from '../../../../src/model/node.js';
+import type { Outcome, TransactResult } from '../../../../src/model/outcome.js';
 import type { Answer, Query } from '../../../../src/server/query.js';
-import type { Create, TransactOperation } from '../../../../src/types/command.js';
-import type { RefusalCode } from '../../../../src/types/errors.js';
-import type { NodeKind, NodeStat } from '../../../../src/types/node.js';
-import type { Outcome, TransactResult } from '../../../../src/types/outcome.js';
 import { namesOf } from '../../../support/names.js';
 import { type Ask, type Change, OPCODES, opcodeOf } from '../../../support/zookeeper/asks.js';
 import type { WireReader } from '../../../support/zookeeper/wire.js';

@@ -2,7 +2,7 @@
  * What must hold between the members and the past in every state: I2, I3, that no crash and no election can lose
  * what is committed (I7), and that no read misses it. I1 and I4 are told by the past, I5 and I6 by the member.
  */
-import { quorumSize } from '../../../../src/types/membership.js';
+import { quorumSize } from '../../../../src/model/membership.js';
 import type { Served } from './member.js';
 import type { Past } from './past.js';
 import { termOf, type View, votersBy } from './view.js';

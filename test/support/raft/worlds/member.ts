@@ -4,11 +4,11 @@
  * keeps that alone. Rules that concern one member are judged here, at the moment they are broken.
  */
 
+import { asIndex, asTerm, type Index } from '../../../../src/model/ids.js';
+import type { HardState, LogWrite, Run, SnapshotMeta } from '../../../../src/model/raft-log.js';
+import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import { lastOf } from '../../../../src/raft/log.js';
 import { type InstallOrder, Raft, type RaftOptions } from '../../../../src/raft/raft.js';
-import { asIndex, asTerm, type Index } from '../../../../src/types/ids.js';
-import type { HardState, LogWrite, Run, SnapshotMeta } from '../../../../src/types/log.js';
-import type { RaftMessage } from '../../../../src/types/message.js';
 import { applyWrite, batchOf, cutTo } from '../entries.js';
 import { fork, nameOf, stateOf } from './opened.js';
 import { identitiesOf } from './view.js';

@@ -3,7 +3,7 @@
  * or never. It is dropped only when no future of its receiver can take notice of it, crashes included: such a
  * state behaves as the one without it.
  */
-import type { RaftMessage } from '../../../../src/types/message.js';
+import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import type { Automaton } from './automaton.js';
 import type { View } from './view.js';
 

@@ -3,10 +3,11 @@
  * `#name` and nothing else): a copy that goes its own way, and a text that names everything it is made of.
  * Because both walk over all fields, no part of the state can be forgotten when the core grows.
  */
+
+import type { Run } from '../../../../src/model/raft-log.js';
 import { describeRun } from '../../../../src/raft/describe.js';
 import type { Raft } from '../../../../src/raft/raft.js';
 import type { ConsensusState } from '../../../../src/raft/state.js';
-import type { Run } from '../../../../src/types/log.js';
 
 /** The same in every state of a world, and never written to. */
 const CONSTANT = new Set(['options', '_limits']);

@@ -2,10 +2,10 @@
  * What the invariants look at in one member's state, drawn once per state: its logs in memory and on disk as
  * lists of identities from index 1 on, and what it says is committed.
  */
-import { decodeConfiguration } from '../../../../src/codec/run.js';
+import { decodeConfiguration } from '../../../../src/codec/log-batch.js';
+import type { MemberId } from '../../../../src/model/ids.js';
+import type { Configuration, Run } from '../../../../src/model/raft-log.js';
 import type { Role } from '../../../../src/raft/raft.js';
-import type { MemberId } from '../../../../src/types/ids.js';
-import type { Configuration, Run } from '../../../../src/types/log.js';
 import { entriesOf } from '../entries.js';
 import type { WorldMember } from './member.js';
 import { stateOf } from './opened.js';

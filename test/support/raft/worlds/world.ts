@@ -3,8 +3,9 @@
  * each, and whether that breaks an invariant. A state is a row of numbers: the members', the network's, the
  * past's and what is left of the bounds.
  */
+
+import type { Random } from '../../../../src/lib/environment.js';
 import { RAFT_LIMITS_DEFAULT } from '../../../../src/raft/raft.js';
-import type { Random } from '../../../../src/types/ports.js';
 import { configurationOf, idOf } from '../entries.js';
 import { Automaton, type Transition } from './automaton.js';
 import { judge, judgeReads } from './invariants.js';

@@ -1,6 +1,6 @@
 /** Goal: requests begin when they are due, whatever became of those before them. */
 import { beforeEach, expect, test, vi } from 'vitest';
-import { arrive } from '../../../../src/cli/bench/scenario.js';
+import { arrive } from '../../../../src/cli/commands/bench/scenario.js';
 import {
   advanceUntilSettled,
   useVirtualTimers,

@@ -10,7 +10,7 @@ import {
   merge,
   type Outcome,
   type Reading,
-} from '../../../../src/cli/bench/outcome.js';
+} from '../../../../src/cli/commands/bench/outcome.js';
 
 const member = { name: 'r1', role: 'leader', cores: 0.3, disk: 0.1, residentBytes: 1 };
 const costOf = (change: object, machine = 0.5): Cost => ({

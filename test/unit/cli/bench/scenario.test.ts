@@ -5,7 +5,7 @@ import {
   OPERATION_NAMES,
   operationOf,
   parseScenario,
-} from '../../../../src/cli/bench/scenario.js';
+} from '../../../../src/cli/commands/bench/scenario.js';
 import { createProgram } from '../../../../src/cli/program.js';
 
 describe('a scenario', () => {

@@ -7,7 +7,7 @@ import 'reflect-metadata';
 import { chmodSync, statSync } from 'node:fs';
 import { X509Certificate } from '@peculiar/x509';
 import { expect, it } from 'vitest';
-import { readCredentials } from '../../../../src/trust/credentials.js';
+import { readCredentials } from '../../../../src/security/tls/credentials.js';
 import { setUpCertCommand } from '../../../support/cli/cert.js';
 import { redact } from '../../../support/redact.js';
 

@@ -1,7 +1,7 @@
 /** Goal: one answer is no verdict, and an instance that has never been well is late, not broken. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { Judge } from '../../../../src/cli/check/follow.js';
+import { Judge } from '../../../../src/cli/check/runner.js';
 
 function statesOf(answers: string, thresholds = { rise: 2, fall: 3 }): string[] {
   const judge = new Judge(thresholds);

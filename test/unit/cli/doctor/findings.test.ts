@@ -5,7 +5,7 @@ import {
   findAll,
   type MemberFacts,
   reportLines,
-} from '../../../../src/cli/doctor/report.js';
+} from '../../../../src/cli/commands/doctor/report.js';
 import type { Examination } from '../../../../src/client/index.js';
 import { summary } from '../../../support/summary.js';
 

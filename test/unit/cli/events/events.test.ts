@@ -1,14 +1,14 @@
 /** Goal: one past out of what several members remember, in words that name the likely cause first. */
 import { describe, expect, it } from 'vitest';
-import { eventRow } from '../../../../src/cli/rows.js';
+import { eventRow } from '../../../../src/cli/json-output.js';
 import type {
   CrowdEvent,
   Instance,
   LeaderEvent,
   MemberEvents,
 } from '../../../../src/client/index.js';
-import { asRevision } from '../../../../src/types/ids.js';
-import { describeEvent, mergePast, tellStayed } from '../../../../src/words/past.js';
+import { describeEvent, mergePast, tellStayed } from '../../../../src/format/cluster-events.js';
+import { asRevision } from '../../../../src/model/ids.js';
 import { NOW } from '../why/departures.js';
 
 const CROWD: CrowdEvent = {

@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { splitAddress } from '../../../../src/cli/member/config/founders.js';
+import { splitAddress } from '../../../../src/cli/member/config/initial-members.js';
+import { readJoinSecret } from '../../../../src/cli/member/config/peer-auth.js';
 import { flagOf, parseSettings } from '../../../../src/cli/member/config/settings.js';
-import { readJoinSecret } from '../../../../src/cli/member/config/trust.js';
 import { readyLine } from '../../../../src/cli/member/run.js';
 import { mentioning } from '../../../support/errors.js';
 

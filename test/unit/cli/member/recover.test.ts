@@ -1,7 +1,7 @@
 /** Goal: who decides to lose data knows which. */
 import { expect, test } from 'vitest';
 import { describeRecovery } from '../../../../src/cli/member/recover.js';
-import type { Holding, Recovery } from '../../../../src/server/recover/recover.js';
+import type { Holding, Recovery } from '../../../../src/server/disaster-recovery/recover.js';
 
 const TIME = new Date(2026, 0, 2, 12, 4, 9).getTime();
 const voters = ['r1', 'r2', 'r3'].map((name) => ({ id: name, name, peerAddress: `${name}:8656` }));

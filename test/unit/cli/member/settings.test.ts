@@ -9,7 +9,7 @@ import { afterAll, expect, test } from 'vitest';
 import { parseSettingsFile, readSettingsFile } from '../../../../src/cli/member/config/file.js';
 import { readSettings, type ServeFlags } from '../../../../src/cli/member/config/sources.js';
 import { dataDirProblem } from '../../../../src/cli/member/start-failure.js';
-import { CONFIG_BYTES_MAX } from '../../../../src/types/limits.js';
+import { CONFIG_BYTES_MAX } from '../../../../src/model/limits.js';
 import { mentioning } from '../../../support/errors.js';
 import { redact } from '../../../support/redact.js';
 

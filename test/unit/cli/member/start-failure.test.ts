@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import type { Exit } from '../../../../src/cli/errors.js';
 import { startFailure } from '../../../../src/cli/member/start-failure.js';
-import { DOORS } from '../../../../src/doors/list.js';
-import { RollcallError } from '../../../../src/types/errors.js';
+import { RollcallError } from '../../../../src/model/errors.js';
+import { DOORS } from '../../../../src/protocols/definitions.js';
 import { mentioning } from '../../../support/errors.js';
 
 const doors = Object.fromEntries(

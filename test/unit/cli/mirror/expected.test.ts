@@ -1,8 +1,8 @@
 /** Who leaves another registry leaves the roll at once, unless it is the registry that has lost sight of them. */
 import { expect, test } from 'vitest';
-import { Expected } from '../../../../src/cli/mirror/mirror.js';
-import { wholeSpec } from '../../../../src/roll/spec.js';
-import { MIRROR_DOUBT_MS } from '../../../../src/types/client-limits.js';
+import { wholeSpec } from '../../../../src/catalog/spec.js';
+import { Expected } from '../../../../src/cli/commands/mirror/mirror.js';
+import { MIRROR_DOUBT_MS } from '../../../../src/model/client-limits.js';
 
 const spec = wholeSpec({ service: 'web', id: 'one', address: '10.0.0.1', port: 80 });
 const AT_ONCE = { isFirst: false, graceMs: 0 };

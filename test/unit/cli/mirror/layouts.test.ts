@@ -1,6 +1,9 @@
 /** What Curator, Spring Cloud and Dubbo write into ZooKeeper is read as they mean it. */
 import { expect, test } from 'vitest';
-import { curatorInstance, dubboInstance } from '../../../../src/cli/mirror/zookeeper-source.js';
+import {
+  curatorInstance,
+  dubboInstance,
+} from '../../../../src/cli/commands/mirror/zookeeper-source.js';
 
 const CURATOR = {
   ...{ name: 'web', id: 'one', address: '10.0.0.1', port: 8080, sslPort: null },

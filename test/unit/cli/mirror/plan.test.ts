@@ -1,8 +1,8 @@
 /** The roll shows each server once: as itself where it registers, else as the copy of one mirror. */
 import { expect, test } from 'vitest';
-import { Copier, planFor } from '../../../../src/cli/mirror/plan.js';
+import { Copier, planFor } from '../../../../src/cli/commands/mirror/plan.js';
 import { instancePath } from '../../../../src/codec/instance.js';
-import type { Instance, InstanceSpec } from '../../../../src/types/instance.js';
+import type { Instance, InstanceSpec } from '../../../../src/model/instance.js';
 import { mentioning } from '../../../support/errors.js';
 import { instance, spec } from '../../../support/instance.js';
 

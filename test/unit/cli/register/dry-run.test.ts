@@ -1,7 +1,11 @@
 /** Goal: what the cluster says to a registration beforehand is told in words. */
 import { describe, expect, it } from 'vitest';
-import { describeAnswer, type Holder, placeFlag } from '../../../../src/cli/register/dry-run.js';
-import { asRevision } from '../../../../src/types/ids.js';
+import {
+  describeAnswer,
+  type Holder,
+  placeFlag,
+} from '../../../../src/cli/commands/register/dry-run.js';
+import { asRevision } from '../../../../src/model/ids.js';
 import { instance } from '../../../support/instance.js';
 
 const SPEC = instance({ id: 'blue', address: '10.0.0.1', port: 80 });

@@ -5,8 +5,8 @@ import {
   FIELD_OPTIONS,
   type RegisterFlags,
   wantedBy,
-} from '../../../../src/cli/register/request.js';
-import type { StatedFields } from '../../../../src/types/instance.js';
+} from '../../../../src/cli/commands/register/request.js';
+import type { StatedFields } from '../../../../src/model/instance.js';
 
 test('every field of an instance can be said on the command line, its base path too', () => {
   const said: Readonly<Record<keyof StatedFields, string>> = {

@@ -2,9 +2,9 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it, test } from 'vitest';
 import { parse } from 'yaml';
-import { readTemplate, serversOf } from '../../../../src/cli/render/template.js';
+import { readTemplate, serversOf } from '../../../../src/cli/commands/render/template.js';
 import { decodeInstance } from '../../../../src/codec/instance.js';
-import type { Instance } from '../../../../src/types/instance.js';
+import type { Instance } from '../../../../src/model/instance.js';
 import { instance, instanceNode } from '../../../support/instance.js';
 
 function render(text: string, lists: Readonly<Record<string, readonly Instance[]>>): string {

@@ -12,7 +12,7 @@ import {
   parseSpan,
   parseVersion,
 } from '../../../../src/cli/parse.js';
-import { describeSession } from '../../../../src/words/names.js';
+import { describeSession } from '../../../../src/format/names.js';
 
 describe('SERVICE/ID', () => {
   it('is a service and an id', () => {

@@ -17,7 +17,7 @@ import {
   describeTime,
   describeUntil,
   parseSize,
-} from '../../../../src/words/sizes.js';
+} from '../../../../src/format/units.js';
 
 const NOW = new Date(2026, 0, 2, 14, 5, 31).getTime();
 

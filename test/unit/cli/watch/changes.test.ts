@@ -5,8 +5,8 @@
 import { beforeEach, expect, it } from 'vitest';
 import { type Change, changesOf, type Roll } from '../../../../src/cli/watch/hooks.js';
 import type { Instance, InstanceList, RollEvent } from '../../../../src/client/index.js';
-import { RollcallError } from '../../../../src/types/errors.js';
-import { asRevision } from '../../../../src/types/ids.js';
+import { RollcallError } from '../../../../src/model/errors.js';
+import { asRevision } from '../../../../src/model/ids.js';
 import { errorWith } from '../../../support/errors.js';
 import { instance } from '../../../support/instance.js';
 import {

@@ -7,8 +7,8 @@ import {
   noticeVariables,
   urlsOf,
 } from '../../../../src/cli/watch/hooks.js';
-import { HOOK_VARIABLE_BYTES_MAX } from '../../../../src/types/client-limits.js';
-import { asRevision } from '../../../../src/types/ids.js';
+import { HOOK_VARIABLE_BYTES_MAX } from '../../../../src/model/client-limits.js';
+import { asRevision } from '../../../../src/model/ids.js';
 import { instance } from '../../../support/instance.js';
 
 const BLUE = instance({ id: 'blue', url: 'http://10.0.0.1:80' });

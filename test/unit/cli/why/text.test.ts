@@ -7,8 +7,8 @@ import {
   type WhyFacts,
 } from '../../../../src/cli/commands/why.js';
 import type { AuditView, CrowdEvent, DepartureView } from '../../../../src/client/index.js';
-import { asRevision } from '../../../../src/types/ids.js';
-import { adviseOn } from '../../../../src/words/reasons.js';
+import { adviseOn } from '../../../../src/format/reasons.js';
+import { asRevision } from '../../../../src/model/ids.js';
 import { instance } from '../../../support/instance.js';
 import { departure, NOW, override } from './departures.js';
 

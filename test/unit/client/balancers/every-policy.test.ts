@@ -7,7 +7,7 @@ import { describe, expect, test } from 'vitest';
 import type { BalancerName } from '../../../../src/client/api/balancing.js';
 import type { Pick } from '../../../../src/client/balancers/balancer.js';
 import { createPolicy, isPolicyName } from '../../../../src/client/balancers/policies.js';
-import { POLICY_NAMES } from '../../../../src/types/settings.js';
+import { POLICY_NAMES } from '../../../../src/model/settings.js';
 import {
   countsOf,
   deviations,

@@ -1,7 +1,7 @@
 /** The ring: how many points, the same for everyone in any order, and a change that costs no new ring. */
 import { describe, expect, test } from 'vitest';
 import type { Pick } from '../../../../src/client/balancers/balancer.js';
-import { placeOn, type Ring, Rings } from '../../../../src/client/balancers/keyed.js';
+import { placeOn, type Ring, Rings } from '../../../../src/client/balancers/consistent-hash.js';
 import { equals, Lists, picksOf } from './support.js';
 
 function ringOf(picks: readonly Pick[]): Ring {

@@ -5,11 +5,11 @@ import {
   type Candidate,
   choose,
   type LayerTerms,
-} from '../../../../src/client/balancers/layers.js';
+} from '../../../../src/client/balancers/candidate-selection.js';
 import { Loads } from '../../../../src/client/balancers/loads.js';
 import { subsetOf } from '../../../../src/client/balancers/subset.js';
-import { hash32 } from '../../../../src/types/hash.js';
-import type { Instance } from '../../../../src/types/instance.js';
+import { hash32 } from '../../../../src/lib/murmur3.js';
+import type { Instance } from '../../../../src/model/instance.js';
 import { instance } from '../../../support/instance.js';
 
 const CALLER = 7;

@@ -6,7 +6,7 @@ import type {
   PolicyTerms,
 } from '../../../../src/client/balancers/balancer.js';
 import { Loads } from '../../../../src/client/balancers/loads.js';
-import type { Random } from '../../../../src/types/ports.js';
+import type { Random } from '../../../../src/lib/environment.js';
 import { instance } from '../../../support/instance.js';
 
 /** The same numbers every time, so that a failure is one every time. */

@@ -3,7 +3,7 @@
  * began, where the real one tells that from latencies and counts in buckets.
  */
 import type { BreakerState } from '../../../../src/client/api/balancing.js';
-import type { BreakerTerms } from '../../../../src/client/balancers/terms.js';
+import type { BreakerTerms } from '../../../../src/client/balancers/config.js';
 
 export interface ModelCall {
   readonly beganMs: number;

@@ -1,7 +1,7 @@
 /** The breaker's three states, by examples and against a model that remembers every call. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { BreakerTerms } from '../../../../src/client/balancers/terms.js';
+import type { BreakerTerms } from '../../../../src/client/balancers/config.js';
 import { Breaker } from '../../../../src/client/health/breaker.js';
 import { BreakerModel, type ModelCall } from './breaker-model.js';
 import { BREAKER, LEAST, MOST } from './fixtures.js';

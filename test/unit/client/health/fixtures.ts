@@ -3,15 +3,15 @@ import type {
   BreakerTerms,
   EjectionTerms,
   LimitTerms,
-} from '../../../../src/client/balancers/terms.js';
+} from '../../../../src/client/balancers/config.js';
 import {
   Health,
   type HealthChange,
   type HealthTerms,
 } from '../../../../src/client/health/health.js';
-import { asRevision } from '../../../../src/types/ids.js';
-import type { Instance } from '../../../../src/types/instance.js';
-import type { Random } from '../../../../src/types/ports.js';
+import type { Random } from '../../../../src/lib/environment.js';
+import { asRevision } from '../../../../src/model/ids.js';
+import type { Instance } from '../../../../src/model/instance.js';
 import { instance } from '../../../support/instance.js';
 
 export const BREAKER: BreakerTerms = {

@@ -1,9 +1,9 @@
 /** The book of one view: what calls, lists and time make of who may be called. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { outMax } from '../../../../src/client/health/ejection.js';
-import { asRevision } from '../../../../src/types/ids.js';
-import type { Instance } from '../../../../src/types/instance.js';
+import { outMax } from '../../../../src/client/health/outlier-detection.js';
+import { asRevision } from '../../../../src/model/ids.js';
+import type { Instance } from '../../../../src/model/instance.js';
 import { instance } from '../../../support/instance.js';
 import {
   BREAKER,

@@ -1,9 +1,9 @@
 /** What is kept of instances, and how little of a list is looked at for it. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { differenceOf } from '../../../../src/client/health/difference.js';
 import { type InstanceRecord, Records } from '../../../../src/client/health/health.js';
-import type { Instance } from '../../../../src/types/instance.js';
+import { differenceOf } from '../../../../src/client/health/instance-diff.js';
+import type { Instance } from '../../../../src/model/instance.js';
 import { instance } from '../../../support/instance.js';
 import { instances } from './fixtures.js';
 

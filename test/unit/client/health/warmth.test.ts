@@ -1,8 +1,8 @@
 /** Slow start: who is a newcomer, and how its share rises. */
 import { describe, expect, test } from 'vitest';
 import type { Health } from '../../../../src/client/health/health.js';
-import { asRevision } from '../../../../src/types/ids.js';
-import type { Instance } from '../../../../src/types/instance.js';
+import { asRevision } from '../../../../src/model/ids.js';
+import type { Instance } from '../../../../src/model/instance.js';
 import { instance } from '../../../support/instance.js';
 import { instances, openBook, successor } from './fixtures.js';
 

@@ -5,9 +5,9 @@ import {
   type Candidate,
   choose,
   type LayerTerms,
-} from '../../../../src/client/balancers/layers.js';
+} from '../../../../src/client/balancers/candidate-selection.js';
 import { Loads } from '../../../../src/client/balancers/loads.js';
-import type { Instance } from '../../../../src/types/instance.js';
+import type { Instance } from '../../../../src/model/instance.js';
 import { instance } from '../../../support/instance.js';
 
 const TERMS: LayerTerms = {

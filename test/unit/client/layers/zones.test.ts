@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Pick } from '../../../../src/client/balancers/balancer.js';
-import { type Candidate, choose } from '../../../../src/client/balancers/layers.js';
+import { type Candidate, choose } from '../../../../src/client/balancers/candidate-selection.js';
 import { Loads } from '../../../../src/client/balancers/loads.js';
 import { instance } from '../../../support/instance.js';
 

@@ -2,11 +2,12 @@
  * Several members and the messages between them, delivered only when a test says so. After every step the
  * safety properties of thesis figure 3.2 are checked over all members and all that was ever applied.
  */
+
+import type { Random } from '../../../../src/lib/environment.js';
+import type { Configuration } from '../../../../src/model/raft-log.js';
+import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import { describeMessage } from '../../../../src/raft/describe.js';
 import { RAFT_LIMITS_DEFAULT, type RaftLimits } from '../../../../src/raft/raft.js';
-import type { Configuration } from '../../../../src/types/log.js';
-import type { RaftMessage } from '../../../../src/types/message.js';
-import type { Random } from '../../../../src/types/ports.js';
 import {
   configurationOf,
   entriesOf,

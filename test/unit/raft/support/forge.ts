@@ -2,8 +2,8 @@
  * Messages written by hand, as a peer that is late, confused or hostile would send them:
  * `a→b append term=3 prev=1@1 commit=1 2@3:x,y`.
  */
-import { asIndex, asMemberId, asTerm, type Index, type Term } from '../../../../src/types/ids.js';
-import type { RaftMessage } from '../../../../src/types/message.js';
+import { asIndex, asMemberId, asTerm, type Index, type Term } from '../../../../src/model/ids.js';
+import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import { configurationOf, runOf } from '../../../support/raft/entries.js';
 
 interface Fields {

@@ -2,6 +2,15 @@
  * One member of a scripted cluster: a `Raft` driven as the contract of `Ready` demands, with a disk that
  * keeps only what was synced and a state machine that is the list of applied entries.
  */
+
+import { asIndex, asTerm, type MemberId } from '../../../../src/model/ids.js';
+import type {
+  Configuration,
+  HardState,
+  Run,
+  SnapshotMeta,
+} from '../../../../src/model/raft-log.js';
+import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import { describeRun } from '../../../../src/raft/describe.js';
 import {
   type InstallOrder,
@@ -9,9 +18,6 @@ import {
   type RaftOptions,
   type Ready,
 } from '../../../../src/raft/raft.js';
-import { asIndex, asTerm, type MemberId } from '../../../../src/types/ids.js';
-import type { Configuration, HardState, Run, SnapshotMeta } from '../../../../src/types/log.js';
-import type { RaftMessage } from '../../../../src/types/message.js';
 import {
   applyWrite,
   cutFrom,

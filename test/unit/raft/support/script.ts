@@ -2,13 +2,14 @@
  * Runs a text script: blocks of commands, `----`, and the trace that they must give. Lines that begin with #
  * are for the reader. The commands are the methods of `Script`; a link is written a→b, →b or a→.
  */
+
+import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import {
   describeConfiguration,
   describeMessage,
   describeRun,
 } from '../../../../src/raft/describe.js';
 import type { Fitness, RaftLimits } from '../../../../src/raft/raft.js';
-import type { RaftMessage } from '../../../../src/types/message.js';
 import { batchOf, configurationOf, idOf } from '../../../support/raft/entries.js';
 import { Cluster } from './cluster.js';
 import { forge } from './forge.js';

@@ -1,5 +1,5 @@
 /** Shorthands of the tests that follow the thesis. */
-import type { RaftMessage } from '../../../../src/types/message.js';
+import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import { batchOf, entriesOf } from '../../../support/raft/entries.js';
 import { Cluster, TICKS } from './cluster.js';
 import { forge } from './forge.js';

@@ -1,11 +1,11 @@
 /** The search for an order: what one tree can have shown passes, what none can is found, whatever revisions say. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { CommandBody } from '../../../../../src/types/command.js';
+import type { CommandBody } from '../../../../../src/model/command.js';
 import { sample } from '../../../../sim/checkers/black-box.js';
 import type { History, OperationRecord } from '../../../../sim/checkers/history.js';
 import { Sample, withOperation } from '../../../../sim/checkers/proof/sample.js';
-import { bytes, create, remove, set } from '../../../../support/tree/driver.js';
+import { bytes, create, remove, set } from '../../../../support/state/driver.js';
 
 const get = (path: string) => ({ type: 'get', path }) as const;
 const list = (path: string) =>

@@ -1,8 +1,8 @@
 /** That the check of who the members are sees each fault, and none where there is none. */
 import { describe, expect, it } from 'vitest';
+import { asIndex, asMemberId, asTerm } from '../../../../../src/model/ids.js';
+import type { Configuration, Run } from '../../../../../src/model/raft-log.js';
 import { configurationRun } from '../../../../../src/raft/log.js';
-import { asIndex, asMemberId, asTerm } from '../../../../../src/types/ids.js';
-import type { Configuration, Run } from '../../../../../src/types/log.js';
 import { Configurations } from '../../../../sim/checkers/inside/configurations.js';
 import { A, B, raftAt, run, Setting } from '../../../../sim/checkers/proof/setting.js';
 

@@ -1,7 +1,7 @@
 /** What clients saw of two clusters in one place is parted between them, and nothing of it is lost. */
 import { expect, it } from 'vitest';
-import { ANY_VERSION } from '../../../../../src/types/command.js';
-import { asRevision } from '../../../../../src/types/ids.js';
+import { ANY_VERSION } from '../../../../../src/model/command.js';
+import { asRevision } from '../../../../../src/model/ids.js';
 import { seenIn } from '../../../../sim/checkers/eras.js';
 import type { Seen, Truth } from '../../../../sim/checkers/history.js';
 import { Recorder } from '../../../../sim/checkers/recorder.js';

@@ -1,11 +1,11 @@
 /** That each check of how members behave towards each other sees its fault, and none where there is none. */
 import { describe, expect, it } from 'vitest';
+import { ByteWriter } from '../../../../../src/codec/byte-buffer.js';
 import { encodeBody, encodeCommand } from '../../../../../src/codec/command.js';
-import { ByteWriter } from '../../../../../src/codec/cursor.js';
+import { asIndex, asMemberId, asSessionId, asTerm } from '../../../../../src/model/ids.js';
+import type { Run } from '../../../../../src/model/raft-log.js';
+import type { RaftMessage } from '../../../../../src/model/raft-messages.js';
 import type { Raft } from '../../../../../src/raft/raft.js';
-import { asIndex, asMemberId, asSessionId, asTerm } from '../../../../../src/types/ids.js';
-import type { Run } from '../../../../../src/types/log.js';
-import type { RaftMessage } from '../../../../../src/types/message.js';
 import { ConfirmedEnds } from '../../../../sim/checkers/inside/confirmed-ends.js';
 import { Loyalty } from '../../../../sim/checkers/inside/loyalty.js';
 import { Reign } from '../../../../sim/checkers/inside/reign.js';

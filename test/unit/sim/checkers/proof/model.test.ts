@@ -1,12 +1,12 @@
 /** The checkers' model against the production tree, over random histories of everything that can be asked. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { CommandBody } from '../../../../../src/types/command.js';
+import type { CommandBody } from '../../../../../src/model/command.js';
 import { judge } from '../../../../sim/checkers/index.js';
 import { Sample } from '../../../../sim/checkers/proof/sample.js';
 import { propertyRuns } from '../../../../support/property-runs.js';
-import { create, set } from '../../../../support/tree/driver.js';
-import { anyScript } from '../../../tree/scripts.js';
+import { create, set } from '../../../../support/state/driver.js';
+import { anyScript } from '../../../state/scripts.js';
 
 it('finds nothing wrong with the production tree, entry by entry', () => {
   fc.assert(

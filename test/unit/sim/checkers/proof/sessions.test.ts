@@ -1,12 +1,12 @@
 /** Sessions, what they own and what they hold: good histories pass, and each wrong one is found by its rule. */
 import { expect, it } from 'vitest';
-import type { CommandBody } from '../../../../../src/types/command.js';
-import { asRevision, asTerm } from '../../../../../src/types/ids.js';
+import type { CommandBody } from '../../../../../src/model/command.js';
+import { asRevision, asTerm } from '../../../../../src/model/ids.js';
 import type { GrantRecord, History, SessionRecord } from '../../../../sim/checkers/history.js';
 import { judge } from '../../../../sim/checkers/index.js';
 import { Sample, withOperation } from '../../../../sim/checkers/proof/sample.js';
 import { eventWith } from '../../../../support/event-with.js';
-import { bytes, create, rev, set, sid } from '../../../../support/tree/driver.js';
+import { bytes, create, rev, set, sid } from '../../../../support/state/driver.js';
 
 const TIMEOUT_MS = 2_000;
 const GRACE_MS = 500;

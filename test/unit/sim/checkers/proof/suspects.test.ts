@@ -7,11 +7,17 @@ import type {
   CommandBody,
   ExpireSession,
   UpdateSuspect,
-} from '../../../../../src/types/command.js';
-import { asTerm } from '../../../../../src/types/ids.js';
+} from '../../../../../src/model/command.js';
+import { asTerm } from '../../../../../src/model/ids.js';
 import { Suspects } from '../../../../sim/checkers/inside/suspects.js';
 import { Setting } from '../../../../sim/checkers/proof/setting.js';
-import { type Asking, bytes, Driver, openBody, register } from '../../../../support/tree/driver.js';
+import {
+  type Asking,
+  bytes,
+  Driver,
+  openBody,
+  register,
+} from '../../../../support/state/driver.js';
 
 const TIMEOUT_MS = 2_000;
 const ALL = ['a', 'b', 'c'];

@@ -1,11 +1,11 @@
 /** The promises of watches: a good watch passes, and each way in which one can be wrong is found by its rule. */
 import { expect, it } from 'vitest';
-import { asRevision } from '../../../../../src/types/ids.js';
+import { asRevision } from '../../../../../src/model/ids.js';
 import type { History, WatchItem, WatchRecord } from '../../../../sim/checkers/history.js';
 import { judge } from '../../../../sim/checkers/index.js';
 import { Sample } from '../../../../sim/checkers/proof/sample.js';
 import { eventWith } from '../../../../support/event-with.js';
-import { bytes, create, remove, set } from '../../../../support/tree/driver.js';
+import { bytes, create, remove, set } from '../../../../support/state/driver.js';
 
 type Events = WatchItem & { readonly type: 'events' };
 

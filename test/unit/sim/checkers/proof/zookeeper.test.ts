@@ -7,7 +7,7 @@ import { Sample } from '../../../../sim/checkers/proof/sample.js';
 import { judgeZooKeeper } from '../../../../sim/checkers/zookeeper/index.js';
 import type { Line, ZooKeeperLog } from '../../../../sim/checkers/zookeeper/log.js';
 import { knownOf } from '../../../../sim/checkers/zookeeper/rules.js';
-import { create, remove, set } from '../../../../support/tree/driver.js';
+import { create, remove, set } from '../../../../support/state/driver.js';
 import type { Ask } from '../../../../support/zookeeper/asks.js';
 
 const CREATED = 1;

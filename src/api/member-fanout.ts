@@ -1,0 +1,65 @@
+/** What each member answers for itself, asked of all others. Whether somebody may know it is judged by each of them. */
+import type * as wire from '../gen/index.js';
+import { codec, services } from '../rpc/definitions.js';
+import { errorFrom } from '../rpc/failure.js';
+import type { Method, Outgoing } from '../rpc/message-types.js';
+import type { AttachOptions, Service } from '../server/service.js';
+
+type Name = Exclude<keyof wire.Services['Cluster'], 'Backup'>;
+export type RequestOf<Asked extends Name> =
+  wire.Services['Cluster'][Asked] extends Method<infer Request, infer _Response> ? Request : never;
+export type ResponseOf<Asked extends Name> =
+  wire.Services['Cluster'][Asked] extends Method<infer _Request, infer Response> ? Response : never;
+
+export interface Others<Answer> {
+  readonly answers: readonly Answer[];
+  /** Names of those that gave none. */
+  readonly silent: readonly string[];
+}
+
+export type Party = Pick<AttachOptions, 'identities' | 'namespace'>;
+
+export interface Questioner {
+  readonly party: Party;
+  /** 0: he waits as long as is usual. */
+  readonly timeoutMs: number;
+}
+
+/** One that is not heard of is not waited for, nor is any for longer than `timeoutMs`. */
+export async function askOthers<Asked extends Name>(
+  service: Service,
+  { name, request }: { readonly name: Asked; readonly request: Outgoing<RequestOf<Asked>> },
+  { party, timeoutMs }: Questioner,
+): Promise<Others<ResponseOf<Asked>>> {
+  const method = services.Cluster[name] as unknown as Method<RequestOf<Asked>, ResponseOf<Asked>>;
+  const self = service.status().self.name;
+  const members = service.members().filter(({ status }) => status.name !== self);
+  const encoded = method.requestSerialize(request);
+  const silent: string[] = [];
+  const answers = await Promise.all(
+    members.map(async ({ status: { name: member } }) => {
+      const asked = { member, method: name, request: encoded };
+      const question = codec('AskMemberRequest').encode(asked);
+      const { identities } = party;
+      try {
+        const passed = { question, ...asPassed(party) };
+        const answer = await service.questions.ask(member, passed, { identities, timeoutMs });
+        const { response, problem } = codec('AskMemberResponse').decode(answer);
+        if (problem !== undefined) throw errorFrom(problem);
+        return [method.responseDeserialize(Buffer.from(response!))];
+      } catch {
+        silent.push(member);
+        return [];
+      }
+    }),
+  );
+  return { answers: answers.flat(), silent: silent.sort() };
+}
+
+/** Whoever is asked for what all may see has no address. */
+function asPassed({ identities, namespace = '' }: Party) {
+  const isAddress = (identity: string): boolean => identity.startsWith('ip:');
+  const address = identities.find(isAddress)?.slice('ip:'.length) ?? '';
+  const proven = identities.filter((identity) => !isAddress(identity));
+  return { client: `[${address}]:0`, proven, namespace };
+}

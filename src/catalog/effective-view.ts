@@ -1,0 +1,234 @@
+/**
+ * The effective instances of a service as a stream has sent them, and the changes from one such
+ * view to the next. gRPC and SSE subscribers both use it. Pure.
+ *
+ * `effectiveInstances` normalizes the weights of a split, so one join changes the weight of a whole
+ * side. A view keeps the weights that were sent instead, and puts a new instance on their scale.
+ * Invariant: a view has the instances of `effectiveInstances`, the same ones have weight 0, and
+ * each side's share is within SHARE_TOLERANCE of its share there.
+ */
+import { madeOnce } from '../lib/collections/group-by.js';
+import type { Instance, InstanceFilter, RollLeaveReason } from '../model/instance.js';
+import { byCreation } from '../model/node.js';
+import type { Split } from '../model/split.js';
+import type { RollSet } from './catalog-reader.js';
+import type { RollChange } from './changes.js';
+import { filterText, passes } from './filter.js';
+import {
+  CACHED_FILTERS_MAX,
+  effectiveInstancesOf,
+  needsRouting,
+  receivesTraffic,
+  WEIGHT_MAX,
+} from './routing.js';
+import { type Side, sideOf, splitOf } from './split.js';
+
+/** How far a side's share may be off, relative to that share, before weights are sent again. */
+const SHARE_TOLERANCE = 0.02;
+/** The largest weight stays within this factor of WEIGHT_MAX, for precision and against overflow. */
+const SCALE_DRIFT_MAX = 4;
+const SIDES = ['old', 'new'] as const;
+
+type Service = Pick<RollSet, 'instances' | 'settings' | 'changed'>;
+type BySide<T> = Readonly<Record<Side, T>>;
+
+interface Entry {
+  readonly registered: Instance;
+  /** The same instance, with the weight that subscribers have. */
+  readonly sent: Instance;
+}
+
+interface Scale {
+  readonly split: Split;
+  /** The weight that is sent for each unit of registered weight. */
+  readonly factors: BySide<number>;
+}
+
+export interface EffectiveView {
+  /** The revision of the service's last change. */
+  readonly changed: number;
+  /** In registration order. */
+  readonly instances: readonly Instance[];
+  readonly entries: ReadonlyMap<string, Entry>;
+  /** Set while both sides of a split receive traffic. */
+  readonly scale: Scale | undefined;
+}
+
+const hasNoneToRoute = madeOnce((instances: readonly Instance[]) => !instances.some(needsRouting));
+
+/** Whether the effective instances are the registered ones, under every filter. */
+export function isUnrouted({ instances, settings }: Service): boolean {
+  return splitOf(settings) === undefined && hasNoneToRoute(instances);
+}
+
+const instancesById = madeOnce(
+  (instances: readonly Instance[]) => new Map(instances.map((instance) => [instance.id, instance])),
+);
+
+type ViewCache = (instances: readonly Instance[]) => Map<string, EffectiveView>;
+const registeredViews: ViewCache = madeOnce(() => new Map());
+const effectiveViews: ViewCache = madeOnce(() => new Map());
+
+function cached(
+  views: Map<string, EffectiveView>,
+  filter: InstanceFilter | undefined,
+  create: () => EffectiveView,
+): EffectiveView {
+  const key = filterText(filter);
+  const view = views.get(key) ?? create();
+  if (!views.has(key) && views.size >= CACHED_FILTERS_MAX) views.clear();
+  views.set(key, view);
+  return view;
+}
+
+/** The view of a subscriber that was sent the instances as they are registered. */
+export function registeredView(
+  service: Service,
+  filter: InstanceFilter | undefined,
+): EffectiveView {
+  return cached(registeredViews(service.instances), filter, () => {
+    const matching = service.instances.filter((instance) => passes(instance, filter));
+    const entries = matching.map((registered) => ({ registered, sent: registered }));
+    return viewOf(service, entries);
+  });
+}
+
+/**
+ * Returns the view of a revision, computed once for each filter. It continues the scale of
+ * `previous`, the view of whichever subscriber asks first.
+ */
+export function effectiveView(
+  service: Service,
+  filter: InstanceFilter | undefined,
+  previous?: EffectiveView,
+): EffectiveView {
+  return cached(effectiveViews(service.instances), filter, () => {
+    const byId = instancesById(service.instances);
+    const exact = effectiveInstancesOf(service, filter).map((sent) => {
+      return { registered: byId.get(sent.id)!, sent };
+    });
+    const split = splitOf(service.settings);
+    const scale = split && scaleOf(exact, split);
+    const continued = scale && previous && continueScale(exact, scale, previous);
+    return continued ? viewOf(service, ...continued) : viewOf(service, exact, scale);
+  });
+}
+
+function viewOf({ changed }: Service, entries: readonly Entry[], scale?: Scale): EffectiveView {
+  const byId = new Map(entries.map((entry) => [entry.sent.id, entry]));
+  return { changed, instances: entries.map(({ sent }) => sent), entries: byId, scale };
+}
+
+/** Sums over the endpoints of each side. */
+function totalsOf(entries: readonly Entry[], split: Split) {
+  const zero = () => ({ count: 0, registered: 0, sent: 0, largest: 0 });
+  const totals = { old: zero(), new: zero() };
+  for (const { registered, sent } of entries) {
+    if (!receivesTraffic(sent)) continue;
+    const total = totals[sideOf(sent, split)];
+    total.count++;
+    total.registered += registered.weight || 1;
+    total.sent += sent.weight;
+    total.largest = Math.max(total.largest, sent.weight);
+  }
+  return totals;
+}
+
+type Totals = ReturnType<typeof totalsOf>;
+
+function scaleOf(entries: readonly Entry[], split: Split): Scale | undefined {
+  const totals = totalsOf(entries, split);
+  if (SIDES.some((side) => totals[side].count === 0)) return undefined;
+  const factorOf = (side: Side) => totals[side].sent / totals[side].registered;
+  return { split, factors: { old: factorOf('old'), new: factorOf('new') } };
+}
+
+/**
+ * Keeps all weights that were sent, or else those of the side with more endpoints. Returns
+ * undefined if neither gives the sides their shares, or if the split has changed.
+ */
+function continueScale(
+  exact: readonly Entry[],
+  { split, factors: exactFactors }: Scale,
+  { scale, entries }: EffectiveView,
+): [readonly Entry[], Scale] | undefined {
+  if (scale === undefined || !isSameShare(scale.split, split)) return undefined;
+  const target = totalsOf(exact, split);
+  const weigh = (entry: Entry, factors: BySide<number>, rescaled?: Side): Entry => {
+    const { registered, sent } = entry;
+    if (!receivesTraffic(sent)) return entry;
+    const side = sideOf(sent, split);
+    const before = entries.get(sent.id);
+    if (side !== rescaled && before?.registered === registered && before.sent.weight > 0)
+      return before;
+    const weight = Math.max(1, Math.round((registered.weight || 1) * factors[side]));
+    return { registered, sent: { ...registered, weight } };
+  };
+  const kept = exact.map((entry) => weigh(entry, scale.factors));
+  const totals = totalsOf(kept, split);
+  if (isAcceptable(totals, target)) return [kept, scale];
+
+  const [smaller, larger] =
+    target.new.count <= target.old.count ? (['new', 'old'] as const) : SIDES;
+  const factor = (exactFactors[smaller] * totals[larger].sent) / target[larger].sent;
+  const factors = { ...scale.factors, [smaller]: factor };
+  const rescaled = exact.map((entry) => weigh(entry, factors, smaller));
+  if (!isAcceptable(totalsOf(rescaled, split), target)) return undefined;
+  return [rescaled, { split, factors }];
+}
+
+function isSameShare(a: Split, b: Split): boolean {
+  return a.tag === b.tag && a.value === b.value && a.weight === b.weight;
+}
+
+function isAcceptable(totals: Totals, target: Totals): boolean {
+  const drift = Math.max(totals.old.largest, totals.new.largest) / WEIGHT_MAX;
+  if (drift > SCALE_DRIFT_MAX || drift < 1 / SCALE_DRIFT_MAX) return false;
+  const shareOf = (of: Totals, side: Side) => of[side].sent / (of.old.sent + of.new.sent);
+  return SIDES.every(
+    (side) => Math.abs(shareOf(totals, side) / shareOf(target, side) - 1) <= SHARE_TOLERANCE,
+  );
+}
+
+const changesTo = madeOnce(
+  (_: EffectiveView) => new WeakMap<EffectiveView, readonly RollChange[]>(),
+);
+
+/**
+ * Returns the changes that turn one view into another; the same array for all subscribers.
+ * `to` is a view of `service`, and `missed` are the registered changes in between, if they are
+ * still known. An instance that is still registered leaves with the reason `filtered`.
+ */
+export function changesBetween(
+  from: EffectiveView,
+  to: EffectiveView,
+  {
+    service,
+    missed = [],
+  }: { readonly service: Service; readonly missed: readonly RollChange[] | undefined },
+): readonly RollChange[] {
+  const known = changesTo(to).get(from);
+  if (known !== undefined) return known;
+  const revision = to.changed;
+  const reasons = new Map<string, RollLeaveReason>();
+  for (const change of missed.toReversed())
+    if (change.type === 'leave') reasons.set(change.instance.id, change.reason);
+  const changes: RollChange[] = [];
+  for (const instance of from.instances) {
+    const now = to.entries.get(instance.id);
+    if (now !== undefined && byCreation(now.sent, instance) === 0) continue;
+    const current = instancesById(service.instances).get(instance.id);
+    const isRegistered = current !== undefined && byCreation(current, instance) === 0;
+    const reason = isRegistered ? 'filtered' : (reasons.get(instance.id) ?? 'unknown');
+    changes.push({ type: 'leave', instance, revision, reason });
+  }
+  for (const { registered, sent: instance } of to.entries.values()) {
+    const before = from.entries.get(instance.id);
+    if (before === undefined || byCreation(before.sent, instance) !== 0)
+      changes.push({ type: 'join', instance, revision });
+    else if (before.registered !== registered || before.sent.weight !== instance.weight)
+      changes.push({ type: 'change', instance, revision });
+  }
+  changesTo(to).set(from, changes);
+  return changes;
+}

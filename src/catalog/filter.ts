@@ -1,0 +1,31 @@
+/** Which instances a reader of the roll wants: by tags, zone and state. */
+import { decodeInstance } from '../codec/instance.js';
+import type { Instance, InstanceFilter } from '../model/instance.js';
+import type { TreeNode } from '../model/node.js';
+
+export function passes(instance: Instance, filter: InstanceFilter | undefined): boolean {
+  if (filter === undefined) return true;
+  const { states, zone, tags } = filter;
+  if (states !== undefined && states.length > 0 && !states.includes(instance.state)) return false;
+  if (zone !== undefined && zone !== '' && instance.zone !== zone) return false;
+  for (const key in tags) if (instance.tags[key] !== tags[key]) return false;
+  return true;
+}
+
+/** Nodes that hold no instance (somebody wrote there by hand) are not on the roll. */
+export function instancesOf(nodes: readonly TreeNode[], filter?: InstanceFilter): Instance[] {
+  const instances: Instance[] = [];
+  for (const node of nodes) {
+    const instance = decodeInstance(node);
+    if (instance !== undefined && passes(instance, filter)) instances.push(instance);
+  }
+  return instances;
+}
+
+/** A key: the same text for filters that mean the same, empty without a filter. */
+export function filterText(filter: InstanceFilter = {}): string {
+  const { states = [], zone = '', tags = {} } = filter;
+  const pairs = Object.entries(tags).sort(([a], [b]) => (a < b ? -1 : 1));
+  if (states.length === 0 && zone === '' && pairs.length === 0) return '';
+  return JSON.stringify([[...states].sort(), zone, pairs]);
+}

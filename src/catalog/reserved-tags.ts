@@ -1,0 +1,68 @@
+/**
+ * Tags in which an adapter stores, as JSON, what its protocol has and an instance has no field for.
+ * Registrations may not set them. That is not a security boundary, because raw node writes bypass
+ * it: whatever reads such a tag validates it, and ignores a malformed one.
+ */
+import type { InstanceSpec } from '../model/instance.js';
+
+export type ReservedTag = 'consul' | 'eureka';
+
+/** The tag that names the mirror that made a copy of an instance. */
+export const MIRRORED_FROM = 'mirrored-from';
+
+type Tags = InstanceSpec['tags'];
+
+export function isReservedTag(name: string): name is ReservedTag {
+  return name === 'consul' || name === 'eureka';
+}
+
+/** Checks the tag names that a user supplied. */
+export function reservedNameProblem(names: readonly string[]): string | undefined {
+  const name = names.find(isReservedTag);
+  return name && `the tag name "${name}" is reserved for internal use: choose another name`;
+}
+
+/**
+ * Checks the tags of a registration. An adapter may set `ownTag`, and a mirror's copy keeps the
+ * reserved tags of its original.
+ */
+export function reservedTagProblem(tags: Tags, ownTag?: ReservedTag): string | undefined {
+  if (tags[MIRRORED_FROM] !== undefined) return undefined;
+  return reservedNameProblem(Object.keys(tags).filter((name) => name !== ownTag));
+}
+
+export function withoutReservedTags(tags: Tags): Tags {
+  return Object.fromEntries(Object.entries(tags).filter(([name]) => !isReservedTag(name)));
+}
+
+/** The check for each field of a reserved tag. It gets `undefined` for a missing field. */
+export type FieldChecks<T> = { readonly [Name in keyof T]-?: (value: unknown) => boolean };
+
+export function hasFields<T>(value: unknown, checks: FieldChecks<T>): value is T {
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return false;
+  const fields = value as Readonly<Record<string, unknown>>;
+  const entries = Object.entries<(value: unknown) => boolean>(checks);
+  return entries.every(([name, check]) => check(fields[name]));
+}
+
+/** Returns undefined if the tag is missing or any of its fields is malformed. */
+export function parseReservedTag<T>(
+  text: string | undefined,
+  checks: FieldChecks<T>,
+): T | undefined {
+  if (text === undefined) return undefined;
+  try {
+    const value: unknown = JSON.parse(text);
+    return hasFields(value, checks) ? value : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+export function isString(value: unknown): boolean {
+  return typeof value === 'string';
+}
+
+export function optional(check: (value: unknown) => boolean): (value: unknown) => boolean {
+  return (value) => value === undefined || check(value);
+}

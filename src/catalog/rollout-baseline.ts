@@ -1,0 +1,238 @@
+/**
+ * The results of the old version, against which a rollout compares the new one. Identities differ
+ * (one is far away, another requests only missing pages), so each is compared with its own earlier
+ * results where it has them. Pure.
+ */
+import { CallTimes } from '../lib/latency-histogram.js';
+import { type CallCounts, type Fared, faredOf, type SideCalls } from '../model/call-stats.js';
+import type { Baseline, CallSummary } from '../model/rollout.js';
+
+/** Fewer responses say nothing about a version that fails one request in a hundred. */
+export const ANSWERS_MIN = 500;
+/** The baseline is stored in the service's settings, which every subscriber receives. */
+const BASELINE_IDENTITIES_MAX = 64;
+/** The requests from which an identity's own results can show that it differs from the others. */
+const OWN_REQUESTS_MIN = 5;
+/** A failure rate up to this multiple of the old one is tolerated, however certain it is. */
+const FAILURE_RATIO_MAX = 1.5;
+/** Two standard deviations, squared. */
+export const SUSPECT_DEVIANCE = 2 ** 2;
+/**
+ * 4.5 standard deviations, squared. A version is evaluated every second, and each evaluation can be
+ * wrong: with 4, up to 20 of 5000 correct versions would be rolled back.
+ */
+export const PROVEN_DEVIANCE = 4.5 ** 2;
+
+const NO_RESULTS: CallSummary = { requests: 0, failures: 0, clientErrors: 0, medianMs: 0 };
+
+interface OldReport {
+  readonly who: number;
+  readonly old: Fared;
+}
+
+export function summarize({ requests, failures, clientErrors, times }: Fared): CallSummary {
+  const histogram = new CallTimes();
+  histogram.merge(times);
+  return { requests, failures, clientErrors, medianMs: histogram.quantileMs(0.5) };
+}
+
+/** Sums the reports of all identities, for display. */
+export function totalsOf(reports: readonly SideCalls[]): Record<keyof SideCalls, CallSummary> {
+  const total = (side: keyof SideCalls) =>
+    summarize(faredOf(...reports.map((report) => report[side].times)));
+  return { old: total('old'), new: total('new') };
+}
+
+/**
+ * Returns the baseline of the first step, from the service's recent calls and the reports under its
+ * current split. `callers` counts connections, which is an upper bound for the identities.
+ */
+export function initialBaseline(
+  recent: (CallSummary & { readonly callers: number }) | undefined,
+  reports: readonly OldReport[],
+): Baseline {
+  const { requests, failures, clientErrors, medianMs } = recent ?? NO_RESULTS;
+  const shared = { requests, failures, clientErrors, medianMs };
+  const identities = Math.max(recent?.callers ?? 0, reports.length);
+  return updateBaseline({ shared, byIdentity: [], identities }, reports, identities);
+}
+
+/** Returns the baseline of the next step. It retains the identities that differ most. */
+export function updateBaseline(
+  usual: Baseline,
+  reports: readonly OldReport[],
+  identities: number,
+): Baseline {
+  const olds = reports.map(({ old }) => summarize(old));
+  const shared = accumulate(sharedResults(olds, usual), usual.shared);
+  const latest = new Map(usual.byIdentity.map((own) => [own.who, own]));
+  for (const [i, { who }] of reports.entries()) {
+    const earlier = latest.get(who) ?? NO_RESULTS;
+    latest.set(who, { ...accumulate(preferCurrent(olds[i]!, earlier), earlier), who });
+  }
+  const distance = (own: CallSummary): number =>
+    Number(failsMore(own, shared)) +
+    Number(own.medianMs > 1.5 * shared.medianMs) +
+    Number(clientErrorShare(own) > clientErrorShare(shared) + 0.1);
+  const byIdentity = [...latest.values()]
+    .filter(({ requests }) => requests >= OWN_REQUESTS_MIN)
+    .sort((a, b) => distance(b) - distance(a) || b.requests - a.requests)
+    .slice(0, BASELINE_IDENTITIES_MAX);
+  return { shared, byIdentity, identities };
+}
+
+/**
+ * Adds the earlier results unless the old version has changed since. The last step has no other
+ * reference, so one small sample that was lucky would block it forever.
+ */
+function accumulate(current: CallSummary, earlier: CallSummary): CallSummary {
+  if (current === earlier || earlier.requests === 0) return current;
+  const hasChanged =
+    failsMore(current, earlier) ||
+    Math.max(deviance(current, earlier), clientErrorDeviance(current, earlier)) >= PROVEN_DEVIANCE;
+  if (hasChanged) return current;
+  return {
+    requests: current.requests + earlier.requests,
+    failures: current.failures + earlier.failures,
+    clientErrors: current.clientErrors + earlier.clientErrors,
+    medianMs: current.medianMs,
+  };
+}
+
+function preferCurrent(current: CallSummary, earlier: CallSummary): CallSummary {
+  return current.requests >= Math.min(ANSWERS_MIN, earlier.requests) ? current : earlier;
+}
+
+/**
+ * Returns the old version's results for identities that have too few requests of their own. No
+ * single identity can move them beyond the results of the others: for each metric the worst
+ * identity is left out, from three on also the best, and none outweighs the second largest.
+ */
+export function sharedResults(olds: readonly CallSummary[], usual: Baseline): CallSummary {
+  const active = olds.filter(({ requests }) => requests > 0);
+  // At 100 % only a forged report has requests to the old version.
+  if (active.length < Math.min(olds.length, 3)) return usual.shared;
+  if (active.length <= 1) return preferCurrent(active[0] ?? NO_RESULTS, usual.shared);
+  const cap = secondLargest(active.map(({ requests }) => requests));
+  const trimmed = (metric: (old: CallSummary) => number) => {
+    const all = active.map((old) => ({ value: metric(old), weight: Math.min(old.requests, cap) }));
+    const kept = all.sort((a, b) => a.value - b.value).slice(all.length > 2 ? 1 : 0, -1);
+    const weight = sum(kept.map((each) => each.weight));
+    return { kept, weight, mean: sum(kept.map((each) => each.value * each.weight)) / weight };
+  };
+  const { weight: requests, mean: failureRate } = trimmed((old) => old.failures / old.requests);
+  const medians = trimmed((old) => old.medianMs);
+  let below = 0;
+  const middle = medians.kept.find(({ weight }) => {
+    below += weight;
+    return below >= medians.weight / 2;
+  });
+  const current = {
+    requests,
+    failures: Math.round(failureRate * requests),
+    clientErrors: Math.round(trimmed(clientErrorShare).mean * requests),
+    medianMs: middle!.value,
+  };
+  return preferCurrent(current, usual.shared);
+}
+
+/** The values that one identity's requests to the new version are compared with. */
+export interface Reference {
+  /** The source of the failure rate, and the size of the sample. */
+  readonly counts: CallCounts;
+  readonly clientErrorShare: number;
+  /** Undefined if no request to the old version is known. */
+  readonly medianMs: number | undefined;
+}
+
+export function referenceFor(
+  current: CallSummary,
+  earlier: CallSummary | undefined,
+  shared: CallSummary,
+): Reference {
+  const candidates = current.requests >= ANSWERS_MIN ? [current] : [current, earlier ?? NO_RESULTS];
+  const own = candidates.filter(({ requests }) => requests >= OWN_REQUESTS_MIN);
+  const main = own.find(({ requests }) => requests >= ANSWERS_MIN) ?? shared;
+  // A small sample of the identity's own can only make the comparison more lenient.
+  const known = [main, ...own].filter(({ requests }) => requests > 0);
+  return {
+    counts: own.find((each) => failsMore(each, main)) ?? main,
+    clientErrorShare: Math.max(0, ...known.map(clientErrorShare)),
+    medianMs: known.length === 0 ? undefined : Math.max(...known.map((each) => each.medianMs)),
+  };
+}
+
+export function clientErrorShare({ requests, clientErrors }: CallSummary): number {
+  return requests === 0 ? 0 : clientErrors / requests;
+}
+
+function clientErrorDeviance(a: CallSummary, b: CallSummary): number {
+  const counts = ({ requests, clientErrors }: CallSummary) => ({
+    requests,
+    failures: clientErrors,
+  });
+  return deviance(counts(a), counts(b));
+}
+
+function failsMore(a: CallCounts, b: CallCounts): boolean {
+  return failureDeviance(a, b) >= SUSPECT_DEVIANCE;
+}
+
+/**
+ * The evidence that `fresh` fails more often than `old`; 0 within the tolerated ratio. An old
+ * version without a known failure is assumed to have succeeded at least `ANSWERS_MIN` times.
+ */
+export function failureDeviance(fresh: CallCounts, old: CallCounts): number {
+  const { failures } = old;
+  const requests = failures === 0 ? Math.max(old.requests, ANSWERS_MIN) : old.requests;
+  const isMore = fresh.failures * requests > FAILURE_RATIO_MAX * failures * fresh.requests;
+  return isMore ? deviance(fresh, { requests, failures }) : 0;
+}
+
+/**
+ * The likelihood-ratio statistic (G-test) for two samples having the same rate, in squared standard
+ * deviations. A z-test would accept three failures in a row as proof where few are expected.
+ */
+export function deviance(a: CallCounts, b: CallCounts): number {
+  const rate = (a.failures + b.failures) / (a.requests + b.requests);
+  const term = (seen: number, expected: number): number =>
+    seen <= 0 || expected <= 0 ? 0 : 2 * seen * Math.log(seen / expected);
+  const part = ({ requests, failures }: CallCounts): number =>
+    term(failures, requests * rate) + term(requests - failures, requests * (1 - rate));
+  return part(a) + part(b);
+}
+
+export function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0);
+}
+
+export function secondLargest(values: readonly number[]): number {
+  return [...values].sort((a, b) => b - a)[1] ?? 0;
+}
+
+/** Encodes a baseline as the value of the field `rollout.usual`. */
+export function encodeBaseline({ identities, shared, byIdentity }: Baseline): string {
+  const encode = ({ requests, failures, clientErrors, medianMs }: CallSummary): string =>
+    [requests, failures, clientErrors, Math.round(medianMs * 1_000)]
+      .map((value) => Math.min(value, FIELD_NUMBER_MAX))
+      .join('/');
+  const entries = byIdentity.map((own) => `${own.who}:${encode(own)}`);
+  return [identities, encode(shared), ...entries].join(' ');
+}
+
+/** A reporter can claim any latency. A value that the field rejects would stop the leader. */
+const FIELD_NUMBER_MAX = 10 ** 15 - 1;
+
+/** Decodes a value that has passed `fieldProblem`. */
+export function decodeBaseline(text: string): Baseline {
+  const decode = (summary: string): CallSummary => {
+    const [requests = 0, failures = 0, clientErrors = 0, us = 0] = summary.split('/').map(Number);
+    return { requests, failures, clientErrors, medianMs: us / 1_000 };
+  };
+  const [identities, shared, ...entries] = text.split(' ');
+  const byIdentity = entries.map((entry) => {
+    const [who, summary] = entry.split(':');
+    return { who: Number(who), ...decode(summary!) };
+  });
+  return { shared: decode(shared!), byIdentity, identities: Number(identities) };
+}

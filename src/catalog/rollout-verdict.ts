@@ -1,0 +1,274 @@
+/**
+ * Decides from the callers' reports whether the new version of a service is worse than the old one.
+ * Weak evidence blocks a promotion, and strong evidence rolls back. Invariants: no report outweighs
+ * another identity's evidence against a promotion, and with three or more identities a rollback
+ * holds without the reports of any one of them. docs/guides/rollouts.md states the rules. Pure.
+ */
+import { boundMs, type CallTimesRow } from '../lib/latency-histogram.js';
+import type { Fared, SplitReport } from '../model/call-stats.js';
+import { CALL_REPORT_MS } from '../model/limits.js';
+import type { CallSummary, Rollout, RolloutLimits } from '../model/rollout.js';
+import {
+  ANSWERS_MIN,
+  clientErrorShare,
+  deviance,
+  failureDeviance,
+  PROVEN_DEVIANCE,
+  type Reference,
+  referenceFor,
+  SUSPECT_DEVIANCE,
+  secondLargest,
+  sharedResults,
+  sum,
+  summarize,
+} from './rollout-baseline.js';
+
+export const DEFAULT_LIMITS: RolloutLimits = {
+  latencyRatio: 2,
+  latencyIncreaseMs: 100,
+  clientErrorPoints: 20,
+};
+
+/** Fewer bad responses block nothing: the caller that saw them may never call again. */
+const SUSPECT_COUNT_MIN = 3;
+const PROVEN_FAILURES_MIN = 5;
+/** Below `PROVEN_FAILURES_MIN`, failures block only from this rate on, or they would forever. */
+const FEW_FAILURES_RATE_MIN = 0.01;
+/** Latency and 4xx need this many responses and the warm-up, so that a cold start can pass. */
+const PROVEN_RESPONSES_MIN = 300;
+/** The warm-up of a step is its duration, within these bounds. */
+const WARM_UP_MS_MIN = 30_000;
+const WARM_UP_MS_MAX = 120_000;
+/** Each step starts without reports. Until now, the first to report is not the only identity. */
+const ALL_REPORTED_MS = 2 * CALL_REPORT_MS;
+/** From this many identities on, none decides alone. */
+const MANY_IDENTITIES = 3;
+
+export type Verdict = 'healthy' | 'failing' | 'undecided';
+
+const METRICS = ['failures', 'clientErrors', 'latency'] as const;
+export type Metric = (typeof METRICS)[number];
+
+export interface Evaluation {
+  readonly verdict: Verdict;
+  /** The metrics in which the new version is worse; proven if the verdict is `failing`. */
+  readonly worse: readonly Metric[];
+  /** The identities that report or are still expected to. */
+  readonly identities: number;
+  /** The identities whose own reports show a worse version. */
+  readonly objecting: number;
+  /** The responses of the new version that count towards `ANSWERS_MIN`. */
+  readonly responses: number;
+}
+
+type Terms = Pick<Rollout, 'usual' | 'limits' | 'everyMs'>;
+
+/** Evaluates the reports of a step that has been in force for `forMs`. */
+export function judge(reports: readonly SplitReport[], terms: Terms, forMs: number): Evaluation {
+  const identities = Math.max(reports.length, forMs < ALL_REPORTED_MS ? terms.usual.identities : 0);
+  const isMany = identities >= MANY_IDENTITIES;
+  const isWarm = forMs >= Math.min(Math.max(terms.everyMs, WARM_UP_MS_MIN), WARM_UP_MS_MAX);
+  const samples = samplesOf(reports, terms, isMany);
+  const pools = poolsOf(samples, isMany);
+  const provenIn = (sample: Sample) => METRICS.filter((each) => isProven(sample, each, isWarm));
+  // The more identities there are, the more likely one of them is unlucky (Bonferroni correction).
+  const allowance = 2 * Math.log(Math.max(1, samples.length));
+  const suspectIn = (sample: Sample, extra: number) =>
+    METRICS.filter((each) => isSuspect(sample, each, extra));
+
+  const provenAlone = samples.map(provenIn).filter((metrics) => metrics.length > 0);
+  const proven = [
+    ...(provenAlone.length >= (isMany ? 2 : 1) ? provenAlone.flat() : []),
+    ...METRICS.filter(
+      (each) => pools.length > 0 && pools.every((pool) => isProven(pool, each, isWarm)),
+    ),
+  ];
+  const objections = samples
+    .map((sample) => suspectIn(sample, allowance))
+    .filter((metrics) => metrics.length > 0);
+  const suspect = [
+    ...objections,
+    ...provenAlone,
+    ...pools.map((pool) => suspectIn(pool, 0)),
+  ].flat();
+  const worse = METRICS.filter((each) => (proven.length > 0 ? proven : suspect).includes(each));
+  const responses = countResponses(samples, isMany);
+  const isHealthy = worse.length === 0 && responses >= ANSWERS_MIN;
+  const verdict = proven.length > 0 ? 'failing' : isHealthy ? 'healthy' : 'undecided';
+  return { verdict, worse, identities, objecting: objections.length, responses };
+}
+
+/** Among many identities, the largest counts for no more than all others together. */
+function countResponses(samples: readonly Sample[], isMany: boolean): number {
+  const counts = samples.map(({ requests }) => requests);
+  const total = sum(counts);
+  return isMany ? Math.min(total, 2 * (total - Math.max(0, ...counts))) : total;
+}
+
+/** Requests to the new version, beside what the reference predicts. All fields are additive. */
+interface Sample {
+  readonly requests: number;
+  readonly failures: number;
+  readonly expectedFailures: number;
+  readonly clientErrors: number;
+  /** The number of 4xx responses at which the limit is reached. */
+  readonly clientErrorLimit: number;
+  /** See `movedClientErrors`. */
+  readonly movedClientErrors: number;
+  /** Requests at or above the latency limit. The median is there if they are more than half. */
+  readonly slow: number;
+  /** The size of the reference, and this sample's part of it if others share it. */
+  readonly referenceRequests: number;
+  readonly referencePart: number;
+}
+
+function samplesOf(reports: readonly SplitReport[], terms: Terms, isMany: boolean): Sample[] {
+  const { usual, limits } = terms;
+  const olds = reports.map(({ old }) => summarize(old));
+  const shared = sharedResults(olds, usual);
+  const earlier = reports.map(({ who }) => usual.byIdentity.find((own) => own.who === who));
+  const references = olds.map((old, i) => referenceFor(old, earlier[i], shared));
+  const sharing = references.filter(({ counts }) => counts === shared).length;
+  const moved = olds.map((old, i) => movedClientErrors(old, earlier[i] ?? usual.shared));
+  return reports.map((report, i) => {
+    const reference = references[i]!;
+    const { counts } = reference;
+    const { requests, failures, clientErrors } = report.new;
+    const points = limits.clientErrorPoints;
+    // With two identities, the user that moved may be the other one.
+    const sources = isMany ? [moved[i]!] : moved;
+    const certain = sum(sources.map((each) => each.certain));
+    const possible = sum(sources.map((each) => each.possible));
+    return {
+      requests,
+      failures,
+      expectedFailures: (requests * counts.failures) / Math.max(1, counts.requests),
+      clientErrors: points === 'off' ? 0 : clientErrors,
+      clientErrorLimit:
+        points === 'off'
+          ? requests
+          : (requests * (100 * reference.clientErrorShare + points)) / 100,
+      // An identity without requests to the old version may itself be the user that moved.
+      movedClientErrors:
+        report.old.requests === 0 ? possible : Math.min(possible, certain + requests / 2),
+      slow: countSlow(report.new, reference, limits),
+      referenceRequests: counts.requests,
+      referencePart: counts === shared ? counts.requests / sharing : counts.requests,
+    };
+  });
+}
+
+/**
+ * The 4xx responses that the old version has lost since the baseline. A user stays with one
+ * version, so one who gets only 404s can account for most requests of a small share. Those
+ * responses have moved, and are no proof against the new version. `possible` includes what sampling
+ * error can hide; it explains at most half of the requests, so a version with only 404s is proven.
+ */
+function movedClientErrors(old: CallSummary, before: CallSummary) {
+  const share = clientErrorShare(before);
+  if (share === 0 || old.requests === 0) return { certain: 0, possible: 0 };
+  const missing = share * old.requests - old.clientErrors;
+  const error =
+    old.requests * Math.sqrt(share * (1 - share) * (1 / old.requests + 1 / before.requests));
+  const margin = Math.sqrt(SUSPECT_DEVIANCE) * error;
+  return { certain: missing >= margin ? missing : 0, possible: Math.max(0, missing + margin) };
+}
+
+function countSlow({ times }: Fared, { medianMs }: Reference, limits: RolloutLimits): number {
+  if (limits.latencyRatio === 'off' || medianMs === undefined) return 0;
+  const limitMs = Math.max(medianMs * limits.latencyRatio, medianMs + limits.latencyIncreaseMs);
+  return limitMs === 0 ? 0 : countFrom(times, limitMs);
+}
+
+/** Takes each request at the latency that `quantileMs` would return for it. */
+function countFrom({ steps, maxUs }: CallTimesRow, limitMs: number): number {
+  let count = 0;
+  for (let i = 0; i < steps.length; i += 2) {
+    const ms = i + 2 === steps.length ? maxUs / 1_000 : boundMs(steps[i]!);
+    // The baseline is stored in whole microseconds.
+    if (ms >= limitMs * 0.9999) count += steps[i + 1]!;
+  }
+  return count;
+}
+
+/**
+ * Pools the samples, for identities with too few requests to show anything alone. Among many
+ * identities there is one pool without each of them, and none outweighs the second largest.
+ */
+function poolsOf(samples: readonly Sample[], isMany: boolean): readonly Sample[] {
+  if (samples.length < 2) return [];
+  if (!isMany) return [add(samples[0]!, samples[1]!, 1)];
+  const cap = secondLargest(samples.map(({ requests }) => requests));
+  const weightOf = ({ requests }: Sample): number => (requests > cap ? cap / requests : 1);
+  const all = samples.reduce((pool, sample) => add(pool, sample, weightOf(sample)), EMPTY);
+  return samples.map((sample) => add(all, sample, -weightOf(sample)));
+}
+
+const EMPTY: Sample = {
+  requests: 0,
+  failures: 0,
+  expectedFailures: 0,
+  clientErrors: 0,
+  clientErrorLimit: 0,
+  movedClientErrors: 0,
+  slow: 0,
+  referenceRequests: 0,
+  referencePart: 0,
+};
+
+function add(pool: Sample, sample: Sample, weight: number): Sample {
+  // Rounds off what a subtraction leaves of a fraction.
+  const field = (name: keyof Sample): number =>
+    Math.round((pool[name] + weight * sample[name]) * 1e6) / 1e6;
+  const referencePart = field('referencePart');
+  return {
+    requests: field('requests'),
+    failures: field('failures'),
+    expectedFailures: field('expectedFailures'),
+    clientErrors: field('clientErrors'),
+    clientErrorLimit: field('clientErrorLimit'),
+    movedClientErrors: field('movedClientErrors'),
+    slow: field('slow'),
+    referenceRequests: referencePart,
+    referencePart,
+  };
+}
+
+function isSuspect(sample: Sample, metric: Metric, allowance: number): boolean {
+  const { requests, failures, clientErrors, clientErrorLimit, slow } = sample;
+  if (metric === 'failures') {
+    const isFrequent =
+      failures >= SUSPECT_COUNT_MIN && failures >= FEW_FAILURES_RATE_MIN * requests;
+    if (!isFrequent && failures < PROVEN_FAILURES_MIN) return false;
+    return failureEvidence(sample) >= SUSPECT_DEVIANCE + allowance;
+  }
+  const [count, limit] =
+    metric === 'latency' ? [slow, requests / 2] : [clientErrors, clientErrorLimit];
+  return count >= SUSPECT_COUNT_MIN && count >= limit && excess(sample, count, limit) >= allowance;
+}
+
+function isProven(sample: Sample, metric: Metric, isWarm: boolean): boolean {
+  const { requests, failures, clientErrors, clientErrorLimit, movedClientErrors, slow } = sample;
+  if (metric === 'failures')
+    return failures >= PROVEN_FAILURES_MIN && failureEvidence(sample) >= PROVEN_DEVIANCE;
+  if (!isWarm || requests < PROVEN_RESPONSES_MIN) return false;
+  const evidence =
+    metric === 'latency'
+      ? excess(sample, slow, requests / 2)
+      : excess(sample, clientErrors - movedClientErrors, clientErrorLimit);
+  return evidence >= PROVEN_DEVIANCE;
+}
+
+function failureEvidence(sample: Sample): number {
+  const { requests, expectedFailures, referenceRequests } = sample;
+  const failures = (expectedFailures / requests) * referenceRequests;
+  return failureDeviance(sample, { requests: referenceRequests, failures });
+}
+
+/** The evidence that `count` exceeds `limit`, which is only as certain as the reference. */
+function excess({ requests, referenceRequests }: Sample, count: number, limit: number): number {
+  if (count <= limit) return 0;
+  const size = Math.max(referenceRequests, ANSWERS_MIN);
+  const atLimit = { requests: size, failures: (size * limit) / requests };
+  return deviance({ requests, failures: count }, atLimit);
+}

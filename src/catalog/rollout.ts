@@ -1,0 +1,185 @@
+/**
+ * The state machine of a rollout: its steps, and the next write that follows from a verdict. The
+ * state is stored in the service's settings with the split that it sets, so any leader can continue
+ * from there. A split that is set by hand ends it. Pure. Invariant: a share grows only after enough
+ * good responses under the previous share or, where no caller reports, a successful verification.
+ */
+import { fieldProblem, OFF, ON, ROLLOUT } from '../codec/balancing-fields.js';
+import type { SplitReport } from '../model/call-stats.js';
+import type { CallSummary, Rollout, RolloutState } from '../model/rollout.js';
+import type { ServiceSettings } from '../model/settings.js';
+import {
+  ANSWERS_MIN,
+  decodeBaseline,
+  encodeBaseline,
+  totalsOf,
+  updateBaseline,
+} from './rollout-baseline.js';
+import { type Evaluation, judge, type Metric } from './rollout-verdict.js';
+import { fieldsOf, splitOf, stageOf } from './split.js';
+
+export function rolloutOf(settings: Pick<ServiceSettings, 'fields'>): Rollout | undefined {
+  const split = splitOf(settings);
+  const isWhole = ROLLOUT.every(
+    (name) => fieldProblem(name, settings.fields[name] ?? '') === undefined,
+  );
+  const field = (name: string): string => settings.fields[`rollout.${name}`] ?? '';
+  const limit = (name: string) => (field(name) === OFF ? OFF : Number(field(name)));
+  if (split === undefined || !isWhole || field('split') !== stageOf(split)) return undefined;
+  return {
+    split,
+    state: field('state') as RolloutState,
+    steps: field('steps').split(',').map(Number),
+    everyMs: Number(field('everyMs')),
+    since: Number(field('since')),
+    usual: decodeBaseline(field('usual')),
+    limits: {
+      latencyRatio: limit('latencyRatio'),
+      latencyIncreaseMs: Number(field('latencyIncreaseMs')),
+      clientErrorPoints: limit('clientErrorPoints'),
+    },
+    requiresVerify: field('verify') === ON,
+    why: field('why'),
+  };
+}
+
+/** Returns the fields that store a rollout, including those of its split. */
+export function rolloutFields(rollout: Rollout): Record<string, string> {
+  const { split, limits } = rollout;
+  return {
+    ...fieldsOf(split),
+    'rollout.split': stageOf(split),
+    'rollout.state': rollout.state,
+    'rollout.steps': rollout.steps.join(','),
+    'rollout.everyMs': String(rollout.everyMs),
+    'rollout.since': String(rollout.since),
+    'rollout.usual': encodeBaseline(rollout.usual),
+    'rollout.latencyRatio': String(limits.latencyRatio),
+    'rollout.latencyIncreaseMs': String(limits.latencyIncreaseMs),
+    'rollout.clientErrorPoints': String(limits.clientErrorPoints),
+    'rollout.verify': rollout.requiresVerify ? ON : OFF,
+    'rollout.why': rollout.why,
+  };
+}
+
+export function isOver({ state }: Rollout): boolean {
+  return state === 'done' || state === 'returned';
+}
+
+export function returned(rollout: Rollout, why: string, now: number): Rollout {
+  return { ...rollout, split: { ...rollout.split, weight: 0 }, state: 'returned', since: now, why };
+}
+
+/** The result of the `--verify` command for one step. */
+export type Verification = 'passed' | { readonly failure: string };
+
+interface Step {
+  /** The reports under the current share. */
+  readonly reports: readonly SplitReport[];
+  /** How long the current share has been in force. */
+  readonly forMs: number;
+}
+
+interface Seen extends Step {
+  readonly now: number;
+  /** Undefined until the command has finished for this step. */
+  readonly verification?: Verification | undefined;
+}
+
+/** Returns the state to write, or undefined if the rollout stays where it is. */
+export function nextOf(rollout: Rollout, seen: Seen): Rollout | undefined {
+  const { split, state, steps, everyMs, requiresVerify } = rollout;
+  const { reports, forMs, now, verification } = seen;
+  const evaluation = judge(reports, rollout, forMs);
+  if (evaluation.verdict === 'failing')
+    return returned(rollout, describeRollback(rollout, evaluation, reports), now);
+  if (typeof verification === 'object') return returned(rollout, verification.failure, now);
+  if (state !== 'running' || forMs < everyMs || !reportsAllow(rollout, evaluation))
+    return undefined;
+  if (requiresVerify && verification !== 'passed') return undefined;
+  const weight = steps.find((step) => step > split.weight);
+  if (weight === undefined) return { ...rollout, state: 'done', since: now };
+  const usual = updateBaseline(rollout.usual, reports, evaluation.identities);
+  return { ...rollout, split: { ...split, weight }, since: now, usual };
+}
+
+function reportsAllow({ requiresVerify }: Rollout, { verdict, identities }: Evaluation): boolean {
+  return verdict === 'healthy' || (requiresVerify && identities === 0);
+}
+
+export interface StepStatus extends Evaluation {
+  readonly old: CallSummary;
+  readonly new: CallSummary;
+  /** What the promotion waits for, as sentences. */
+  readonly blockers: readonly string[];
+}
+
+/** Evaluates the current step for display. Only the leader knows the result of `--verify`. */
+export function stepStatus(
+  rollout: Rollout,
+  { reports, forMs, hasInstances }: Step & { readonly hasInstances: boolean },
+): StepStatus {
+  const evaluation = judge(reports, rollout, forMs);
+  const blockers = reportsAllow(rollout, evaluation) ? [] : [describeReports(evaluation)];
+  if (!hasInstances) blockers.push('no instance of the new version is UP');
+  if (rollout.state === 'paused') blockers.push('the rollout is paused');
+  if (forMs < rollout.everyMs)
+    blockers.push(`the step lasts another ${Math.ceil((rollout.everyMs - forMs) / 1_000)} s`);
+  if (rollout.requiresVerify) blockers.push("the leader's --verify command must have succeeded");
+  return { ...evaluation, ...totalsOf(reports), blockers: isOver(rollout) ? [] : blockers };
+}
+
+/** The lines of `rollout status` and of the web UI. */
+export function describeStep(status: StepStatus): readonly string[] {
+  return [
+    `new version: ${describeResults(status.new)}`,
+    `old version: ${describeResults(status.old)}`,
+    ...status.blockers.map((blocker) => `promotion waits: ${blocker}`),
+  ];
+}
+
+function describeReports({ verdict, worse, identities, objecting, responses }: Evaluation): string {
+  const problem = `the new version ${describeWorse(worse)}`;
+  if (verdict === 'failing') return `${problem}, and must be rolled back`;
+  if (worse.length > 0) {
+    const source =
+      objecting === 0 ? 'all reports together' : `${objecting} of ${identities} identities`;
+    return `${problem} according to ${source}, which is not enough for a rollback yet`;
+  }
+  if (identities === 0)
+    return 'no caller has reported; callers need the SDK and the report permission';
+  return `${responses} of the required ${ANSWERS_MIN} responses of the new version have been counted`;
+}
+
+const WORSE: Readonly<Record<Metric, string>> = {
+  failures: 'fails more often',
+  clientErrors: 'returns more 4xx',
+  latency: 'is slower',
+};
+
+function describeWorse(worse: readonly Metric[]): string {
+  return worse.map((metric) => WORSE[metric]).join(' and ');
+}
+
+function describeRollback(
+  { usual }: Rollout,
+  { worse }: Evaluation,
+  reports: readonly SplitReport[],
+): string {
+  const totals = totalsOf(reports);
+  const old =
+    totals.old.requests >= Math.min(ANSWERS_MIN, usual.shared.requests)
+      ? `old version: ${describeResults(totals.old)}`
+      : `old version before this step: ${describeResults(usual.shared)}`;
+  return `it ${describeWorse(worse)}: ${describeResults(totals.new)}; ${old}`;
+}
+
+/** "12 of 240 calls failed (5 %), 0 % 4xx, median 3.2 ms". */
+function describeResults({ requests, failures, clientErrors, medianMs }: CallSummary): string {
+  if (requests === 0) return 'no calls';
+  const rounded = (value: number) =>
+    value < 10 ? Number(value.toPrecision(2)) : Math.round(value);
+  const percent = (count: number) => `${rounded((100 * count) / requests)} %`;
+  const failed = `${failures} of ${requests} calls failed (${percent(failures)})`;
+  return `${failed}, ${percent(clientErrors)} 4xx, median ${rounded(medianMs)} ms`;
+}

@@ -1,0 +1,216 @@
+/**
+ * The routing rule: which instances of a service receive traffic, and with which weights. Every
+ * protocol, the SDK and the CLI call `route`, directly or through `effectiveInstances`, and only
+ * format its result. Pure.
+ *
+ * The input is an instance list of one revision, with overrides applied. A suspect is in that list
+ * only while the leader has decided to serve it (`suspects.ts`).
+ */
+import { madeOnce } from '../lib/collections/group-by.js';
+import { type Instance, type InstanceFilter, isHealthy } from '../model/instance.js';
+import type { Split } from '../model/split.js';
+import type { RollSet } from './catalog-reader.js';
+import { filterText, passes } from './filter.js';
+import { isInShare, type Side, sideOf, splitOf } from './split.js';
+
+const PERCENT = 100;
+/** The largest weight of an SRV record. */
+export const WEIGHT_MAX = 65_535;
+/** Instances from a backup receive traffic until this percentage has registered again. */
+const RESTORED_UNTIL_PERCENT = 50;
+/** Filters whose results are cached for one revision of a service. */
+export const CACHED_FILTERS_MAX = 64;
+
+/** The fields of an instance that routing reads. */
+export interface Routable
+  extends Pick<Instance, 'state' | 'weight' | 'tags' | 'suspect' | 'restored'> {
+  /** How many equivalent instances it stands for; default 1. Only with `maxWeight: 'none'`. */
+  readonly multiplicity?: number;
+}
+
+export interface Route<T> {
+  /**
+   * The instances that receive traffic, in the order of the input. Within one side of a split,
+   * either all have a positive weight or all have weight 0, which means equal shares.
+   */
+  readonly endpoints: readonly T[];
+  /** The same instances by side. Set only while both sides of a split receive traffic. */
+  readonly sides?: Readonly<Record<Side, readonly T[]>>;
+  /** The side that a split at 0 % or 100 % keeps from receiving traffic. */
+  readonly idle?: Side;
+}
+
+/**
+ * Selects the endpoints of a service.
+ *
+ * 1. Only instances in state UP qualify: a starting, drained or failed one never does.
+ * 2. A split at 0 % or 100 % selects one side, or the other if that side has no such instance.
+ * 3. An instance with weight 0 is left out while another has a weight.
+ *
+ * Apply a caller's filter first: a caller that asks for a version by its tag gets that version.
+ */
+export function route<T extends Routable>(instances: readonly T[], split?: Split): Route<T> {
+  const available = availableInstances(instances);
+  if (split === undefined) return { endpoints: withoutZeroWeights(available) };
+  const isShared = split.weight > 0 && split.weight < PERCENT;
+  const candidates = isShared ? withoutZeroWeights(available) : available;
+  const sides = {
+    old: candidates.filter((instance) => sideOf(instance, split) === 'old'),
+    new: candidates.filter((instance) => sideOf(instance, split) === 'new'),
+  };
+  if (sides.old.length === 0 || sides.new.length === 0)
+    return { endpoints: withoutZeroWeights(candidates) };
+  if (isShared) return { endpoints: candidates, sides };
+  return split.weight === 0
+    ? { endpoints: withoutZeroWeights(sides.old), idle: 'new' }
+    : { endpoints: withoutZeroWeights(sides.new), idle: 'old' };
+}
+
+/**
+ * Whether `route` can select the instance under some filter. A client keeps connections and health
+ * records for these.
+ */
+export function isRoutable({ state }: Pick<Instance, 'state'>): boolean {
+  return state === 'UP';
+}
+
+function availableInstances<T extends Routable>(instances: readonly T[]): readonly T[] {
+  if (instances.every(isHealthy)) return instances;
+  const up = instances.filter(isRoutable);
+  const current = up.filter(({ restored }) => restored !== true);
+  return countOf(current) * PERCENT >= RESTORED_UNTIL_PERCENT * countOf(up) ? current : up;
+}
+
+function countOf(instances: readonly Routable[]): number {
+  return instances.reduce((sum, { multiplicity = 1 }) => sum + multiplicity, 0);
+}
+
+function withoutZeroWeights<T extends Routable>(instances: readonly T[]): readonly T[] {
+  if (instances.every(hasWeight)) return instances;
+  return instances.some(hasWeight) ? instances.filter(hasWeight) : instances;
+}
+
+function hasWeight({ weight }: Routable): boolean {
+  return weight > 0;
+}
+
+/** The endpoints for one user: under a split, those of the side that `key` is assigned to. */
+export function endpointsForKey<T extends Routable>(
+  instances: readonly T[],
+  split: Split | undefined,
+  key: string,
+): readonly T[] {
+  const { endpoints, sides } = route(instances, split);
+  return sides === undefined ? endpoints : sides[isInShare(split!, key) ? 'new' : 'old'];
+}
+
+export interface WeightFormat {
+  /**
+   * The largest weight that a split may produce; default 65,535. `'none'`: the protocol carries no
+   * weights, so the new version is left out until its share reaches its fraction of the endpoints.
+   */
+  readonly maxWeight?: number | 'none';
+  /** Lists the side of a split that receives no traffic too, with weight 0. */
+  readonly includeIdle?: boolean;
+}
+
+/**
+ * Returns the list that a caller without a routing rule of its own should see. In it, an instance
+ * receives traffic exactly when `receivesTraffic` says so, in proportion to its weight. The side of
+ * a split that receives no traffic is left out. Unchanged instances keep their identity, so that
+ * their encodings can be cached.
+ */
+export function effectiveInstances<T extends Routable>(
+  instances: readonly T[],
+  split: Split | undefined,
+  { maxWeight = WEIGHT_MAX, includeIdle = false }: WeightFormat = {},
+): readonly T[] {
+  const routed = route(instances, split);
+  const { endpoints, sides } = routed;
+  if (endpoints === instances && sides === undefined && instances.every(hasWeight))
+    return instances;
+  const idle = maxWeight === 'none' && sides ? unweightedIdleSide(sides, split!) : routed.idle;
+  const weightOf =
+    sides === undefined || maxWeight === 'none'
+      ? ({ weight }: T) => weight || 1
+      : splitWeights(sides, split!, maxWeight);
+  const isActive = (instance: T) => idle === undefined || sideOf(instance, split!) !== idle;
+  const selected = new Set(endpoints.filter(isActive));
+  return instances
+    .filter((instance) => includeIdle || isActive(instance))
+    .map((instance) => {
+      if (instance.state !== 'UP') return instance;
+      const weight = selected.has(instance) ? weightOf(instance) : 0;
+      return weight === instance.weight ? instance : { ...instance, weight };
+    });
+}
+
+/**
+ * Whether an instance can make `effectiveInstances` differ from its input without a split. A list
+ * that has none can be passed on change by change.
+ */
+export function needsRouting({ weight, restored }: Routable): boolean {
+  return weight === 0 || restored === true;
+}
+
+/** Whether an element of `effectiveInstances` is an endpoint. It may be a suspect. */
+export function receivesTraffic({ state, weight }: Pick<Instance, 'state' | 'weight'>): boolean {
+  return state === 'UP' && weight > 0;
+}
+
+/** Like `effectiveInstances`, but only the instances that receive traffic. */
+export function effectiveEndpoints<T extends Routable>(
+  instances: readonly T[],
+  split: Split | undefined,
+  format?: WeightFormat,
+): readonly T[] {
+  return effectiveInstances(instances, split, format).filter(receivesTraffic);
+}
+
+type Sides<T> = NonNullable<Route<T>['sides']>;
+
+function unweightedIdleSide(sides: Sides<Routable>, { weight }: Split): Side | undefined {
+  const fraction = countOf(sides.new) / (countOf(sides.old) + countOf(sides.new));
+  return weight / PERCENT >= fraction ? undefined : 'new';
+}
+
+/** Integer weights from 1 to `maxWeight` that give each side its share. */
+function splitWeights<T extends Routable>(sides: Sides<T>, split: Split, maxWeight: number) {
+  const scale = (side: readonly T[], percent: number) => {
+    let [sum, largest] = [0, 0];
+    for (const { weight } of side) {
+      sum += weight || 1;
+      largest = Math.max(largest, weight || 1);
+    }
+    // Dividing the weight first keeps the result finite for tiny weights.
+    const shareOf = (weight: number) => (weight / sum) * percent;
+    return { shareOf, largest: shareOf(largest) };
+  };
+  const scales = {
+    old: scale(sides.old, PERCENT - split.weight),
+    new: scale(sides.new, split.weight),
+  };
+  const largest = Math.max(scales.old.largest, scales.new.largest);
+  return (instance: T): number => {
+    const share = scales[sideOf(instance, split)].shareOf(instance.weight || 1);
+    return Math.max(1, Math.round((share / largest) * maxWeight));
+  };
+}
+
+const cacheOf = madeOnce((_: readonly Instance[]) => new Map<string, readonly Instance[]>());
+
+/** `effectiveInstances` of a service, computed once for each revision and filter. */
+export function effectiveInstancesOf(
+  { instances, settings }: Pick<RollSet, 'instances' | 'settings'>,
+  filter: InstanceFilter | undefined,
+): readonly Instance[] {
+  const cache = cacheOf(instances);
+  const key = filterText(filter);
+  const cached = cache.get(key);
+  if (cached !== undefined) return cached;
+  const matching = key === '' ? instances : instances.filter((one) => passes(one, filter));
+  const effective = effectiveInstances(matching, splitOf(settings));
+  if (cache.size >= CACHED_FILTERS_MAX) cache.clear();
+  cache.set(key, effective);
+  return effective;
+}

@@ -1,0 +1,73 @@
+/**
+ * The one definition of a service's health. A member evaluates it; the UI, the CLI and the metrics
+ * behind the alerts only display the result. It describes the present: how long a condition must
+ * last before somebody is alerted is up to the alerting rules.
+ */
+import { HEALTH_REASONS, type HealthReason, type ServiceHealth } from '../model/service-health.js';
+
+/** How long a departure affects the health of its service. */
+export const DEPARTURE_WINDOW_MS = 15 * 60_000;
+/** Calls are failing when more than this share of them fails. */
+const FAILING_SHARE = 0.05;
+/** Below this rate, a handful of failures would exceed the share. */
+const FAILING_CALLS_PER_SECOND_MIN = 0.5;
+/** Without an expected count, one or two failures are not "most" of a service. */
+const MOST_MISSING_MIN = 3;
+
+export interface CallWindow {
+  readonly requests: number;
+  readonly failures: number;
+  readonly windowMs: number;
+}
+
+export interface HealthInput {
+  /** Suspects are not counted here. */
+  readonly up: number;
+  readonly starting: number;
+  readonly draining: number;
+  readonly down: number;
+  /** The suspects that are being served. */
+  readonly suspect: number;
+  /** 0: not set. */
+  readonly expected: number;
+  /** Instances that timed out or disconnected within the departure window and were not replaced. */
+  readonly lost: number;
+  readonly lastDeparture: { readonly ageMs: number; readonly isLoss: boolean } | undefined;
+  /** The calls that callers reported to all members. */
+  readonly calls: CallWindow;
+}
+
+export function evaluateHealth(input: HealthInput): ServiceHealth {
+  // An expected count says how many instances are needed, so the history is irrelevant.
+  const lost = input.expected > 0 ? 0 : input.lost;
+  const reason = (input.up === 0 ? reasonWithNoneUp : reasonWithSomeUp)({ ...input, lost });
+  const { requests, failures } = input.calls;
+  const failedShare = requests === 0 ? 0 : failures / requests;
+  return { health: HEALTH_REASONS[reason], reason, lost, failedShare };
+}
+
+export function areCallsFailing({ requests, failures, windowMs }: CallWindow): boolean {
+  const hasEnoughCalls = requests >= (FAILING_CALLS_PER_SECOND_MIN * windowMs) / 1_000;
+  return hasEnoughCalls && failures > FAILING_SHARE * requests;
+}
+
+function reasonWithNoneUp(input: HealthInput): HealthReason {
+  const { starting, draining, down, suspect, expected, lost, lastDeparture, calls } = input;
+  if (suspect > 0) return 'only_suspects';
+  if (expected > 0 || down > 0 || lost > 0 || areCallsFailing(calls)) return 'none_up';
+  if (starting + draining > 0) return 'not_ready';
+  if (lastDeparture === undefined) return 'idle';
+  return lastDeparture.isLoss || lastDeparture.ageMs < DEPARTURE_WINDOW_MS ? 'empty' : 'idle';
+}
+
+function reasonWithSomeUp({ up, down, suspect, expected, lost, calls }: HealthInput): HealthReason {
+  const failed = down + suspect + lost;
+  const isMostMissing =
+    expected > 0 ? 2 * up < expected : failed >= MOST_MISSING_MIN && up < failed;
+  if (isMostMissing) return 'most_missing';
+  if (areCallsFailing(calls)) return 'calls_failing';
+  if (suspect > 0) return 'suspects';
+  if (up < expected) return 'below_expected';
+  if (lost > 0) return 'instances_lost';
+  return down > 0 ? 'instances_down' : 'ok';
+}

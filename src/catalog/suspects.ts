@@ -1,0 +1,81 @@
+/**
+ * Decides which suspects of one service are served. A suspect is an instance that timed out, so it
+ * may be dead, or only cut off from the cluster. The leader applies this rule and records the
+ * result in the log (`server/leader/suspect-monitor.ts`); readers see only served suspects. Pure.
+ */
+import { type Instance, isHealthy } from '../model/instance.js';
+import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../model/limits.js';
+import type { Split } from '../model/split.js';
+import { type Side, sideOf } from './split.js';
+
+const PERCENT = 100;
+
+type Member = Pick<Instance, 'state' | 'tags' | 'suspect'>;
+
+export interface Suspect extends Pick<Instance, 'state' | 'tags'> {
+  /** When it timed out: milliseconds since 1970, by the leader's clock. */
+  readonly timedOutAt: number;
+}
+
+export interface SuspectPolicy {
+  readonly split: Split | undefined;
+  /** The protection threshold in percent; 0: none. */
+  readonly minimumHealthy: number;
+}
+
+/**
+ * Returns the suspects to serve. They are a last resort: without a healthy instance, those that
+ * timed out in a burst are served. Below the protection threshold, all are. A drained or failed
+ * suspect never is. `instances` is read only as far as the decision needs it.
+ */
+export function selectSuspects<S extends Suspect>(
+  instances: Iterable<Member>,
+  suspects: readonly S[],
+  policy: SuspectPolicy,
+): readonly S[] {
+  const { split, minimumHealthy } = policy;
+  const healthy = countHealthy(instances, policy);
+  const up = suspects.filter(({ state }) => state === 'UP');
+  const select = (candidates: readonly S[], healthyCount: number): readonly S[] => {
+    const total = healthyCount + candidates.length;
+    if (healthyCount * PERCENT < minimumHealthy * total) return candidates;
+    if (healthyCount > 0) return [];
+    const burst = inBursts(suspects);
+    return candidates.filter((suspect) => burst.has(suspect));
+  };
+  if (split === undefined) return select(up, healthy.old);
+  const selectSide = (side: Side): readonly S[] =>
+    select(
+      up.filter((suspect) => sideOf(suspect, split) === side),
+      healthy[side],
+    );
+  // A new version without a healthy instance falls back to the old one.
+  if (healthy.new === 0 && healthy.old > 0) return selectSide('old');
+  if (split.weight > 0 && split.weight < PERCENT) return select(up, healthy.old + healthy.new);
+  const [active, idle] = split.weight === 0 ? (['old', 'new'] as const) : (['new', 'old'] as const);
+  const served = selectSide(active);
+  return served.length > 0 || healthy[active] > 0 ? served : selectSide(idle);
+}
+
+/** Without a split, all count as `old`. Without a threshold, one for each side is enough. */
+function countHealthy(instances: Iterable<Member>, { split, minimumHealthy }: SuspectPolicy) {
+  const healthy: Record<Side, number> = { old: 0, new: 0 };
+  for (const instance of instances) {
+    if (!isHealthy(instance)) continue;
+    healthy[split === undefined ? 'old' : sideOf(instance, split)]++;
+    if (minimumHealthy === 0 && healthy.old > 0 && (split === undefined || healthy.new > 0)) break;
+  }
+  return healthy;
+}
+
+/** The suspects that timed out within one window of at least `SUSPECT_BURST_MIN` timeouts. */
+function inBursts<S extends Suspect>(suspects: readonly S[]): ReadonlySet<S> {
+  const sorted = [...suspects].sort((a, b) => a.timedOutAt - b.timedOutAt);
+  const found = new Set<S>();
+  for (let end = SUSPECT_BURST_MIN; end <= sorted.length; end++) {
+    const start = end - SUSPECT_BURST_MIN;
+    if (sorted[end - 1]!.timedOutAt - sorted[start]!.timedOutAt > SUSPECT_BURST_WINDOW_MS) continue;
+    for (let i = start; i < end; i++) found.add(sorted[i]!);
+  }
+  return found;
+}

@@ -1,0 +1,335 @@
+/** `rollcall bench performance|load|stress`: how much a cluster carries, and for how long. */
+
+import { readFile } from 'node:fs/promises';
+import type { MemberSummary } from '../../../client/index.js';
+import { count, describeSize } from '../../../format/units.js';
+import { systemLimit } from '../../../server/diagnostics/system-limit.js';
+import { type Command, withClient } from '../../context.js';
+import { EXIT, Exit, Failure, UsageError } from '../../errors.js';
+import { endingSignals, onSignals } from '../../exec/signals.js';
+import { descriptorLimit } from '../../member/process.js';
+import { type Column, note, printLine, printObject, printTable } from '../../output.js';
+import { isDataFormat, type Output, parseAtLeastOne } from '../../parse.js';
+import {
+  type Cost,
+  costBetween,
+  describeFailed,
+  describeLimit,
+  failedOf,
+  isHeld,
+  isOwnLimit,
+  merge,
+  type Outcome,
+  type Percentiles,
+  percent,
+  percentilesOf,
+  read,
+} from './outcome.js';
+import { DEFAULT_SCENARIO, OPERATIONS, parseScenario, type Scenario } from './scenario.js';
+import type { Stretch } from './thread.js';
+import { Crew } from './worker-pool.js';
+
+export function addBench(program: Command): void {
+  const group = program.child('bench', 'put load on a cluster and measure how it performs');
+  addKind(group, 'performance', hold, 1_000)
+    .description('hold a rate and report latencies')
+    .duration('--for <duration>', 'for this long', 30_000)
+    .examples([
+      ['', 'a fleet of 50 servers and 1000 requests a second'],
+      ['fleet.yaml --rate 200', 'what you expect of your own fleet'],
+    ]);
+  addKind(group, 'load', raise, 500)
+    .description('raise the rate until the cluster no longer keeps up, and say what limits it')
+    .duration('--every <duration>', 'raise the rate by a quarter after this long', 5_000)
+    .examples([['', 'the highest rate that it keeps up with']]);
+  addKind(group, 'stress', endure, 500)
+    .description('hold a rate for long and report whether memory or latency grows')
+    .duration('--for <duration>', 'for this long', 3_600_000)
+    .duration('--every <duration>', 'report this often', 60_000)
+    .examples([['--for 10m --every 10s', 'a line every ten seconds, then the drift']]);
+  group.examples([
+    ['performance --rate 2000', 'percentiles at 2000 requests a second'],
+    ['load', 'more and more, until the cluster no longer keeps up'],
+    ['stress --rate 1000 --for 8h', 'does anything grow, or get slower?'],
+  ]);
+  group.addHelpText('after', SCENARIO_HELP);
+}
+
+const SCENARIO_HELP = `
+A scenario is a YAML file. These are the defaults:
+  services: 10       # each with
+  instances: 5       # servers with a connection and a session, kept alive all the time
+  bytes: 100         # of data in the nodes that are read and written
+  mix:               # shares of the requests
+    list: 45
+    get: 30
+    set: 19
+    subscribe: 5
+    boot: 0.6
+    deploy: 0.3
+    crash: 0.1
+
+What is timed, counted from when each request was due:
+${Object.entries(OPERATIONS)
+  .map(([name, what]) => `  ${name.padEnd(10)} ${what}`)
+  .join('\n')}`;
+
+/** Of all three; each has those it needs. */
+interface BenchFlags {
+  readonly rate: number;
+  readonly for: number;
+  readonly every: number;
+  readonly output: Output;
+}
+
+type Kind = (measure: Measure, flags: BenchFlags) => Promise<void>;
+
+/** What all three have; `perSecond` is the default of their rate. */
+function addKind(group: Command, name: string, run: Kind, perSecond: number): Command {
+  return group
+    .command(name)
+    .argument('[scenario]', 'YAML file; default: see below')
+    .option('--rate <n>', 'requests a second', parseAtLeastOne, perSecond)
+    .output()
+    .action(async (file: string | undefined, flags: BenchFlags, command: Command) => {
+      await withBench(command, await readScenario(file), (measure) => run(measure, flags));
+    });
+}
+
+/** One rate for a while: how long requests take at it. */
+async function hold(measure: Measure, flags: BenchFlags): Promise<void> {
+  await measure(flags.rate, WARM_UP_MS);
+  const { outcome, cost } = await measure(flags.rate, flags.for);
+  noteStretch(flags.rate, outcome, cost);
+  await printOutcome(outcome, flags.output, { rate: flags.rate, members: cost.members });
+  if (!isHeld(outcome)) throw notHeld(flags.rate, { outcome, cost });
+}
+
+/** Names the resource that was at its limit, if it can be told. */
+function notHeld(perSecond: number, { outcome, cost }: Measured): Exit {
+  const message = `the cluster cannot keep up with ${perSecond} requests a second`;
+  return new Failure(message, `limited by: ${describeLimit(outcome, cost)}`);
+}
+
+const STEP_FACTOR = 1.25;
+
+/**
+ * More and more, until the cluster no longer follows. Held: nearly all are answered, and within a second. The last rate
+ * that was is the knee.
+ */
+async function raise(measure: Measure, { rate, every, output }: BenchFlags): Promise<void> {
+  await measure(rate, WARM_UP_MS);
+  let knee: { perSecond: number; outcome: Outcome } | undefined;
+  for (let perSecond = rate; ; perSecond = Math.round(perSecond * STEP_FACTOR)) {
+    const measured = await measure(perSecond, every);
+    const { outcome, cost } = measured;
+    noteStretch(perSecond, outcome, cost);
+    if (isHeld(outcome)) {
+      knee = { perSecond, outcome };
+      continue;
+    }
+    if (knee === undefined) throw notHeld(perSecond, measured);
+    const limit = describeLimit(outcome, cost);
+    await printOutcome(knee.outcome, output, { knee: knee.perSecond, limit });
+    if (!isDataFormat(output)) {
+      printLine(`\nhighest  ${knee.perSecond} requests a second`);
+      printLine(`limit    ${limit}`);
+    }
+    return;
+  }
+}
+
+/** One rate for long: does anything grow, or get slower? */
+async function endure(measure: Measure, flags: BenchFlags): Promise<void> {
+  await measure(flags.rate, WARM_UP_MS);
+  const stretches: Measured[] = [];
+  const endMs = performance.now() + flags.for;
+  do {
+    const measured = await measure(flags.rate, flags.every);
+    noteStretch(flags.rate, measured.outcome, measured.cost);
+    stretches.push(measured);
+  } while (performance.now() < endMs);
+  const drift = driftOf(stretches);
+  const whole = merge(stretches.map(({ outcome }) => outcome));
+  const seconds = stretches.reduce((sum, { outcome }) => sum + outcome.seconds, 0);
+  await printOutcome({ ...whole, seconds }, flags.output, { rate: flags.rate, drift });
+  if (!isDataFormat(flags.output)) for (const line of describeDrift(drift)) printLine(line);
+  if (failedOf(whole) > 0) note('some requests failed: see the lines above');
+}
+
+type Drift = ReturnType<typeof driftOf>;
+
+/** Of each figure the first and the last. */
+function driftOf(stretches: readonly Measured[]) {
+  const [first, last] = [stretches[0]!, stretches.at(-1)!];
+  const p99 = ({ outcome }: Measured): number => percentilesOf(outcome.latencies.get('all')).p99Ms;
+  const members = last.cost.members.flatMap(({ name, residentBytes }) => {
+    const then = first.cost.members.find((member) => member.name === name);
+    return then === undefined
+      ? []
+      : [{ name, residentBytes: [then.residentBytes, residentBytes] as const }];
+  });
+  return { p99Ms: [p99(first), p99(last)] as const, members };
+}
+
+function describeDrift({ p99Ms, members }: Drift): string[] {
+  const [first, last] = p99Ms;
+  const rows = members.map(({ name, residentBytes: [then, now] }) => {
+    return `${name.padEnd(8)} ${describeSize(then)} at first, ${describeSize(now)} at last`;
+  });
+  return ['', `p99      ${ms(first)} at first, ${ms(last)} at last`, ...rows];
+}
+
+/** What is printed of a load: a line for each stretch as it passes, and the table at the end. */
+interface Row extends Omit<Percentiles, 'count'> {
+  readonly operation: string;
+  readonly perSecond: number;
+}
+
+const figure = (title: string, value: (row: Row) => string): Column<Row> => ({
+  title,
+  value,
+  align: 'right',
+});
+
+const COLUMNS: readonly Column<Row>[] = [
+  { title: 'OPERATION', value: ({ operation }) => operation },
+  figure('PER SECOND', ({ perSecond }) => digits(perSecond)),
+  figure('P50', ({ p50Ms }) => ms(p50Ms)),
+  figure('P90', ({ p90Ms }) => ms(p90Ms)),
+  figure('P99', ({ p99Ms }) => ms(p99Ms)),
+  figure('P99.9', ({ p999Ms }) => ms(p999Ms)),
+  figure('MAX', ({ maxMs }) => ms(maxMs)),
+];
+
+/** For people while it runs. */
+function noteStretch(perSecond: number, outcome: Outcome, cost: Cost): void {
+  const { p50Ms, p99Ms } = percentilesOf(outcome.latencies.get('all'));
+  const members = cost.members.map(
+    ({ name, cores, residentBytes }) => `${name} ${percent(cores)} ${describeSize(residentBytes)}`,
+  );
+  const parts = [
+    `${digits(perSecond)}/s`,
+    `p50 ${ms(p50Ms)}, p99 ${ms(p99Ms)}`,
+    describeFailed(outcome),
+    `generator ${percent(outcome.busy)}`,
+    ...members,
+  ];
+  note(parts.join('  '));
+}
+
+/** The result: each operation, then all of them; `more` is for programs. */
+async function printOutcome(
+  outcome: Outcome,
+  output: Output,
+  more: Readonly<Record<string, unknown>> = {},
+): Promise<void> {
+  const names = [...outcome.latencies.keys()].sort((a, b) => rank(a) - rank(b));
+  const rows = names.map((operation): Row => {
+    const { count, ...rest } = percentilesOf(outcome.latencies.get(operation));
+    return { operation, perSecond: count / outcome.seconds, ...rest };
+  });
+  if (!isDataFormat(output)) return printTable(COLUMNS, rows);
+  const { failures, unsent, seconds } = outcome;
+  const failed = Object.fromEntries(failures);
+  await printObject({ ...more, seconds, operations: rows, failures: failed, unsent }, output);
+}
+
+const rank = (name: string): number => (name === 'all' ? 1 : 0);
+
+/** Three digits say enough. */
+function digits(value: number): string {
+  return value >= 100 ? value.toFixed(0) : value.toPrecision(3);
+}
+
+function ms(value: number): string {
+  return value >= 1_000 ? `${digits(value / 1_000)} s` : `${digits(value)} ms`;
+}
+
+/** A stretch of load, with what it cost. */
+interface Measured {
+  readonly outcome: Outcome;
+  readonly cost: Cost;
+}
+
+type Measure = (perSecond: number, durationMs: number) => Promise<Measured>;
+
+/** Connections, caches and compiled code settle in this time. */
+const WARM_UP_MS = 3_000;
+/** A server of a load has two: one in use, one warm. */
+const CONNECTIONS = 2;
+const FILES_BESIDES = 100;
+/** Node's own, and one for the event loop of each of ours. */
+const PROCESSES_MIN = 50;
+
+async function readScenario(file: string | undefined): Promise<Scenario> {
+  if (file === undefined) return DEFAULT_SCENARIO;
+  const text = await readFile(file, 'utf8').catch((error: Error) => {
+    throw new UsageError(`${file}: ${error.message}`, 'name a YAML file that this user can read');
+  });
+  return parseScenario(text);
+}
+
+/** Whatever comes of it, an interruption included, nothing of the load is left in the cluster. */
+async function withBench(
+  command: Command,
+  scenario: Scenario,
+  use: (measure: Measure) => Promise<void>,
+): Promise<void> {
+  checkLimits(scenario);
+  await withClient(command, async (client) => {
+    const members = (await client.members()).filter(({ role }) => role !== 'unreachable');
+    const crew = new Crew({ endpoints: members.map(({ address }) => address), scenario });
+    const over = new AbortController();
+    try {
+      const servers = scenario.services * scenario.instances;
+      note(`${count(servers, 'server')} of ${count(scenario.services, 'service')} start`);
+      await Promise.race([run(), interrupted(over.signal)]);
+    } finally {
+      over.abort();
+      await crew.close();
+    }
+
+    async function run(): Promise<void> {
+      await crew.grow();
+      await use((perSecond, durationMs) => measure(crew, members, { perSecond, durationMs }));
+    }
+  });
+}
+
+/** With another thread, as long as the event loops of those that there are hold it back. */
+async function measure(
+  crew: Crew,
+  members: readonly MemberSummary[],
+  stretch: Stretch,
+): Promise<Measured> {
+  for (;;) {
+    const before = await read(members);
+    const outcome = await crew.load(stretch);
+    const cost = costBetween(before, await read(members));
+    if (!isOwnLimit(outcome) || !crew.canGrow) return { outcome, cost };
+    await crew.grow();
+  }
+}
+
+function checkLimits({ services, instances }: Scenario): void {
+  const files = services * instances * CONNECTIONS + FILES_BESIDES;
+  const filesMax = descriptorLimit();
+  if (filesMax !== undefined && files > filesMax) {
+    const message = `${files} files would be open at once, ${filesMax} are allowed`;
+    throw new Failure(message, `\`ulimit -n ${files}\`, or fewer instances`);
+  }
+  const processesMax = systemLimit('Max processes');
+  if (processesMax !== undefined && processesMax < PROCESSES_MIN) {
+    const message = `only ${processesMax} processes are allowed`;
+    throw new Failure(message, `\`ulimit -u ${PROCESSES_MIN}\` or more`);
+  }
+}
+
+/** Rejects at Ctrl-C and the like, until the signal says that nobody waits for that any longer. */
+function interrupted(over: AbortSignal): Promise<never> {
+  return new Promise((_, reject) => {
+    const stop = (): void => reject(new Exit(EXIT.interrupted, 'interrupted'));
+    over.addEventListener('abort', onSignals(endingSignals(), stop), { once: true });
+  });
+}

@@ -1,0 +1,193 @@
+/** What came of a stretch of load: merged from the generator's threads, and judged. */
+
+import { cpus } from 'node:os';
+import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
+import type { MemberSummary } from '../../../client/index.js';
+import { metricIn, readMetrics } from '../../direct-fetch.js';
+import type { OperationName } from './scenario.js';
+
+/** As a thread tells it: this crosses to another thread as it is. */
+export interface Outcome {
+  /** Microseconds from the moment that each was due; of those that were answered well. */
+  readonly latencies: ReadonlyMap<OperationName | 'all', RecordableHistogram>;
+  /** By the code of their error. */
+  readonly failures: ReadonlyMap<string, number>;
+  /** Too many were under way: not begun at all. */
+  readonly unsent: number;
+  readonly seconds: number;
+  /** Share of the time in which the busiest thread had work: near 1 it measures itself. */
+  readonly busy: number;
+}
+
+/** Of those in a second or more, most callers have given up. */
+const PROMPT_MS = 1_000;
+const FAILED_SHARE_MAX = 0.01;
+/** Beyond this a thread begins requests late by its own fault. */
+const BUSY_MAX = 0.85;
+
+export function merge(outcomes: readonly Outcome[]): Outcome {
+  const latencies = new Map<OperationName | 'all', RecordableHistogram>();
+  const failures = new Map<string, number>();
+  for (const outcome of outcomes) {
+    for (const [name, histogram] of outcome.latencies) {
+      const sum = latencies.get(name) ?? createHistogram();
+      sum.add(histogram);
+      latencies.set(name, sum);
+    }
+    for (const [code, count] of outcome.failures)
+      failures.set(code, (failures.get(code) ?? 0) + count);
+  }
+  return {
+    latencies,
+    failures,
+    unsent: outcomes.reduce((sum, { unsent }) => sum + unsent, 0),
+    seconds: Math.max(...outcomes.map(({ seconds }) => seconds)),
+    busy: Math.max(...outcomes.map(({ busy }) => busy)),
+  };
+}
+
+export type Percentiles = ReturnType<typeof percentilesOf>;
+
+export function percentilesOf(histogram: RecordableHistogram | undefined) {
+  const at = (percentile: number): number => (histogram?.percentile(percentile) ?? 0) / 1_000;
+  const maxMs = histogram === undefined || histogram.count === 0 ? 0 : histogram.max / 1_000;
+  return {
+    count: histogram?.count ?? 0,
+    p50Ms: at(50),
+    p90Ms: at(90),
+    p99Ms: at(99),
+    p999Ms: at(99.9),
+    maxMs,
+  };
+}
+
+export function failedOf({ failures, unsent }: Outcome): number {
+  return [...failures.values()].reduce((sum, count) => sum + count, unsent);
+}
+
+/** "none failed", or how many, and of what. */
+export function describeFailed(outcome: Outcome): string {
+  const { failures, unsent } = outcome;
+  const parts = [...failures].map(([code, count]) => `${count} ${code}`);
+  if (unsent > 0) parts.push(`${unsent} not even sent`);
+  return parts.length === 0 ? 'none failed' : `failed: ${parts.join(', ')}`;
+}
+
+/** The cluster kept up: nearly all were answered, and soon. */
+export function isHeld(outcome: Outcome): boolean {
+  const { count, p99Ms } = percentilesOf(outcome.latencies.get('all'));
+  return failedOf(outcome) <= FAILED_SHARE_MAX * count && p99Ms <= PROMPT_MS;
+}
+
+export function isOwnLimit({ busy }: Pick<Outcome, 'busy'>): boolean {
+  return busy > BUSY_MAX;
+}
+
+/**
+ * What a load costs the members, by their own metrics, and this machine, by its kernel. A member whose metrics cannot
+ * be reached is left out: nothing is guessed.
+ */
+export interface Reading {
+  readonly atMs: number;
+  readonly members: readonly MemberReading[];
+  /** Of all processors of this machine, in any unit. */
+  readonly machine: { readonly busy: number; readonly all: number };
+}
+
+interface MemberReading {
+  readonly name: string;
+  readonly role: string;
+  readonly cpuSeconds: number;
+  readonly fsyncSeconds: number;
+  readonly residentBytes: number;
+}
+
+interface MemberCost extends Pick<MemberReading, 'name' | 'role' | 'residentBytes'> {
+  /** Processors it used, on average. */
+  readonly cores: number;
+  /** Share of the time that it waited for its disk. */
+  readonly disk: number;
+}
+
+export interface Cost {
+  readonly members: readonly MemberCost[];
+  /** Share of this machine's processors that were busy, with whatever. */
+  readonly machine: number;
+}
+
+const TIMEOUT_MS = 2_000;
+
+export async function read(members: readonly MemberSummary[]): Promise<Reading> {
+  const readings = await Promise.all(members.map(readMember));
+  const found = readings.filter((reading) => reading !== undefined);
+  return { atMs: performance.now(), members: found, machine: readMachine() };
+}
+
+export function costBetween(before: Reading, after: Reading): Cost {
+  const seconds = (after.atMs - before.atMs) / 1_000;
+  const members = after.members.flatMap((now): MemberCost[] => {
+    const then = before.members.find(({ name }) => name === now.name);
+    // One that was started anew counts from nothing.
+    if (then === undefined || then.cpuSeconds > now.cpuSeconds) return [];
+    const cores = (now.cpuSeconds - then.cpuSeconds) / seconds;
+    const disk = (now.fsyncSeconds - then.fsyncSeconds) / seconds;
+    return [{ ...now, cores, disk }];
+  });
+  const all = after.machine.all - before.machine.all;
+  const machine = all === 0 ? 0 : (after.machine.busy - before.machine.busy) / all;
+  return { members, machine };
+}
+
+async function readMember({
+  httpAddress,
+  name,
+  role,
+}: MemberSummary): Promise<MemberReading | undefined> {
+  try {
+    const text = await readMetrics(httpAddress, TIMEOUT_MS);
+    return {
+      name,
+      role,
+      cpuSeconds: metricIn(text, 'process_cpu_seconds_total'),
+      fsyncSeconds: metricIn(text, 'log_fsync_seconds_sum'),
+      residentBytes: metricIn(text, 'process_resident_memory_bytes'),
+    };
+  } catch {
+    return undefined;
+  }
+}
+
+function readMachine(): Reading['machine'] {
+  const times = cpus().map(({ times: { user, nice, sys, irq, idle } }) => ({
+    busy: user + nice + sys + irq,
+    idle,
+  }));
+  const busy = times.reduce((sum, time) => sum + time.busy, 0);
+  return { busy, all: busy + times.reduce((sum, { idle }) => sum + idle, 0) };
+}
+
+/** Of one processor: the core of a member runs on one. */
+const CORE_FULL = 0.9;
+const MACHINE_FULL = 0.95;
+const DISK_FULL = 0.8;
+
+/** Which resource gave in, as far as it can be seen from here. */
+export function describeLimit(outcome: Pick<Outcome, 'busy'>, cost: Cost): string {
+  if (isOwnLimit(outcome)) {
+    return `the load generator: its event loops are ${percent(outcome.busy)} busy; give it more processors, or run several`;
+  }
+  const busiest = cost.members.toSorted((a, b) => b.cores - a.cores)[0];
+  if (busiest !== undefined && busiest.cores > CORE_FULL) {
+    return `${busiest.name}, the ${busiest.role}: its processor, ${percent(busiest.cores)} of a core`;
+  }
+  const slowest = cost.members.toSorted((a, b) => b.disk - a.disk)[0];
+  if (slowest !== undefined && slowest.disk > DISK_FULL) {
+    return `${slowest.name}, the ${slowest.role}: its disk, ${percent(slowest.disk)} of the time in fsync`;
+  }
+  if (cost.machine > MACHINE_FULL) {
+    return `the processors of this machine, ${percent(cost.machine)} busy: members that run here share them`;
+  }
+  return 'unknown: nothing measured here is at its limit; check the network and the machines of the members';
+}
+
+export const percent = (share: number): string => `${Math.round(share * 100)} %`;

@@ -1,0 +1,144 @@
+/**
+ * What a load consists of: the servers that are there all the time, and the shares of what happens besides. Read
+ * from YAML.
+ */
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describeNear, nearNames } from '../../../lib/did-you-mean.js';
+import { NODE_DATA_BYTES_MAX } from '../../../model/limits.js';
+import { UsageError } from '../../errors.js';
+
+/** What can happen, from the moment that it is due until what is said here. */
+export const OPERATIONS = {
+  get: 'read a node, linearizable',
+  set: 'write a node, durable at a majority',
+  list: 'list the instances of a service',
+  subscribe: 'open a view of a service, until it is live',
+  boot: 'start a server, until it is registered',
+  deploy: 'replace a server, until the new one is registered and the old one gone',
+  crash: 'start a server and kill it, until a subscriber hears that it left',
+} as const;
+
+export type OperationName = keyof typeof OPERATIONS;
+
+export const OPERATION_NAMES = Object.keys(OPERATIONS) as readonly OperationName[];
+
+export type Mix = Readonly<Partial<Record<OperationName, number>>>;
+
+export interface Scenario {
+  readonly services: number;
+  /** Of each service: servers with a connection and a session of their own, which they keep alive. */
+  readonly instances: number;
+  /** Of data in each node that is read and written. */
+  readonly bytes: number;
+  /** In any unit: only their proportions count. */
+  readonly mix: Mix;
+}
+
+/** A fleet on a busy day: callers look things up, some start, a deployment is under way, now and then one dies. */
+export const DEFAULT_SCENARIO: Scenario = {
+  services: 10,
+  instances: 5,
+  bytes: 100,
+  mix: { list: 45, get: 30, set: 19, subscribe: 5, boot: 0.6, deploy: 0.3, crash: 0.1 },
+};
+
+const COUNTS_MAX = { services: 1_000, instances: 1_000, bytes: NODE_DATA_BYTES_MAX } as const;
+type CountName = keyof typeof COUNTS_MAX;
+const REMEDY = 'see the example in `rollcall bench --help`';
+
+/** What is not stated is as in the default. Throws a UsageError that says what is wrong. */
+export async function parseScenario(text: string): Promise<Scenario> {
+  const given = await read(text);
+  const known = [...Object.keys(COUNTS_MAX), 'mix'];
+  for (const name of Object.keys(given)) if (!known.includes(name)) throw unknown(name, known);
+  const counts = Object.keys(COUNTS_MAX).map((name) => [name, countOf(given, name as CountName)]);
+  return { ...DEFAULT_SCENARIO, ...Object.fromEntries(counts), mix: mixOf(given.mix) };
+}
+
+/** Only who brings a scenario pays for YAML. */
+async function read(text: string): Promise<Readonly<Record<string, unknown>>> {
+  const { parse } = await import('yaml');
+  let given: unknown;
+  try {
+    given = parse(text, { maxAliasCount: 0 }) ?? {};
+  } catch (error) {
+    throw new UsageError(`the scenario is not valid YAML: ${firstLine(error)}`, REMEDY);
+  }
+  if (isRecord(given)) return given;
+  throw new UsageError('a scenario must be settings, one per line, such as "services: 10"', REMEDY);
+}
+
+function countOf(given: Readonly<Record<string, unknown>>, name: CountName): number {
+  const value = given[name] ?? DEFAULT_SCENARIO[name];
+  const max = COUNTS_MAX[name];
+  const isFit = typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= max;
+  if (isFit) return value;
+  throw new UsageError(`${name}: must be a whole number from 1 to ${max}`, REMEDY);
+}
+
+function mixOf(given: unknown): Mix {
+  if (given === undefined) return DEFAULT_SCENARIO.mix;
+  if (!isRecord(given))
+    throw new UsageError('mix: must be operations with their shares, such as "get: 30"', REMEDY);
+  for (const [name, share] of Object.entries(given)) {
+    if (!Object.hasOwn(OPERATIONS, name)) throw unknown(name, OPERATION_NAMES);
+    if (typeof share !== 'number' || !(share >= 0 && share < Number.POSITIVE_INFINITY))
+      throw new UsageError(`mix: ${name}: must be a share, a number from 0`, REMEDY);
+  }
+  if (Object.values(given).some((share) => share !== 0)) return given;
+  throw new UsageError('mix: at least one operation needs a share above 0', REMEDY);
+}
+
+/** 1/φ: its multiples fill the interval from 0 to 1 evenly, wherever one stops. */
+const GOLDEN = 0.6180339887498949;
+
+/** The operation of request number `n`: each keeps its share over any stretch of them, without chance. */
+export function operationOf(mix: Mix, n: number): OperationName {
+  const shares = Object.entries(mix) as [OperationName, number][];
+  let left = ((n * GOLDEN) % 1) * shares.reduce((sum, [, share]) => sum + share, 0);
+  for (const [name, share] of shares) {
+    left -= share;
+    if (left < 0) return name;
+  }
+  return shares.at(-1)![0];
+}
+
+function unknown(name: string, known: readonly string[]): UsageError {
+  return new UsageError(`${name} is not a setting${describeNear(nearNames(name, known))}`, REMEDY);
+}
+
+function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+const firstLine = (error: unknown): string => String((error as Error).message).split('\n')[0]!;
+
+interface Arrivals {
+  readonly perSecond: number;
+  readonly durationMs: number;
+  /** `dueMs` is a time of `performance.now()`. */
+  readonly begin: (dueMs: number) => void;
+  /** Nobody wants the rest once it aborts. */
+  readonly signal: AbortSignal;
+}
+
+/** Begun in one go by a generator that is late: a few milliseconds of work. */
+const BURST_MAX = 200;
+
+/**
+ * Begins requests when they are due, whatever has become of the earlier ones: a system that stalls does not get fewer of
+ * them, and what waits is counted as waiting (no coordinated omission).
+ */
+export async function arrive({ perSecond, durationMs, begin, signal }: Arrivals): Promise<void> {
+  const startMs = performance.now();
+  const gapMs = 1_000 / perSecond;
+  const count = Math.max(1, Math.round(durationMs / gapMs));
+  let begun = 0;
+  while (begun < count && !signal.aborted) {
+    const due = Math.min(count, Math.floor((performance.now() - startMs) / gapMs) + 1);
+    const until = Math.min(due, begun + BURST_MAX);
+    while (begun < until && !signal.aborted) begin(startMs + begun++ * gapMs);
+    await sleep(begun < due ? 0 : 1);
+  }
+}

@@ -1,0 +1,161 @@
+/** `rollcall cert init`, `cert member` and `cert client`: files of a CA, and of those whose certificates it signs. */
+import type { X509Certificate } from 'node:crypto';
+import { rm, stat, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { writeWhole } from '../../../lib/fs/atomic-write.js';
+import { makeDirectory, PRIVATE_FILE, PRIVATE_FOLDER } from '../../../lib/fs/directories.js';
+import { certificatesIn, readCredentials, readText } from '../../../security/tls/credentials.js';
+import { ANY, clientUri, memberUri } from '../../../security/tls/uri-identity.js';
+import { Failure, UsageError } from '../../errors.js';
+import { note, printLine } from '../../output.js';
+import { clusterOf, mintAuthority, mintClient, mintMember, type Pair } from './mint.js';
+
+const AUTHORITY = 'ca';
+/** For clients on the machine of the member itself. */
+const LOOPBACK = ['localhost', '127.0.0.1', '::1'];
+
+export interface InitFlags {
+  readonly cluster: string;
+  readonly dir: string;
+  readonly days: number;
+}
+
+export async function initAuthority({ cluster, dir, days }: InitFlags): Promise<void> {
+  memberUri({ cluster, member: ANY });
+  const paths = pathsOf(dir, AUTHORITY);
+  await writeNew(paths, await mintAuthority(cluster, days), dir);
+  printLine(`${paths.cert}: the CA of cluster ${cluster}, for its members to trust`);
+  printLine(`${paths.key}: whoever has it can make members; no member needs it`);
+}
+
+export interface MemberFlags {
+  readonly any?: true;
+  readonly host?: readonly string[];
+  readonly dir: string;
+  readonly days: number;
+  readonly renew?: true;
+}
+
+export async function issueMember(name: string | undefined, flags: MemberFlags): Promise<void> {
+  const member = chosenMember(name, flags.any);
+  const authority = await readAuthority(flags.dir);
+  const identity = { cluster: authority.cluster, member };
+  const paths = pathsOf(flags.dir, member);
+  const { host: given = [], renew, days } = flags;
+  // Looked at whether its names are wanted or not: the CA lies beside it.
+  const names = renew && (await namesToRenew(paths, memberUri(identity)));
+  const kept = names ? names.flatMap((name) => HOST.exec(name)?.[1] ?? []) : LOOPBACK;
+  const hosts = given.length > 0 ? [...LOOPBACK, ...given] : kept;
+  const pair = await mintMember(authority, { identity, hosts, days });
+  const who = member === ANY ? 'each member' : `member ${member}`;
+  await write(pair, paths, { ...flags, who: `${who} of cluster ${identity.cluster}` });
+  if (hosts.length === LOOPBACK.length)
+    note('only for clients on the same machine: name those that others dial with --host');
+}
+
+export type ClientFlags = Pick<MemberFlags, 'dir' | 'days' | 'renew'>;
+
+export async function issueClient(client: string, flags: ClientFlags): Promise<void> {
+  const authority = await readAuthority(flags.dir);
+  const identity = { cluster: authority.cluster, client };
+  const paths = pathsOf(flags.dir, client);
+  if (flags.renew) await namesToRenew(paths, clientUri(identity));
+  const pair = await mintClient(authority, { identity, days: flags.days });
+  await write(pair, paths, { ...flags, who: `client ${client} of cluster ${identity.cluster}` });
+}
+
+async function write(
+  pair: Pair,
+  paths: Pair,
+  { dir, renew, who }: ClientFlags & { readonly who: string },
+): Promise<void> {
+  if (renew) await replace(paths, pair);
+  else await writeNew(paths, pair, dir);
+  const [{ validTo }] = certificatesIn(pair.cert, paths.cert);
+  printLine(`${paths.cert}, ${paths.key}: ${who}, until ${validTo}`);
+}
+
+function chosenMember(name: string | undefined, any: true | undefined): string {
+  if ((name === undefined) === (any === undefined))
+    throw new UsageError('one member, or all of them?', 'name it, or use --any');
+  if (name === ANY)
+    throw new UsageError(`"${ANY}" stands for every member`, 'use --any, or another name');
+  return name ?? ANY;
+}
+
+/** Its certificate, key and cluster, checked as those of a member are. */
+async function readAuthority(folder: string): Promise<Pair & { readonly cluster: string }> {
+  const paths = pathsOf(folder, AUTHORITY);
+  const authority = await readCredentials({ ...paths, ca: paths.cert }, Date.now()).catch(
+    (error) => {
+      throw new Failure(
+        error.message,
+        'make a CA with `rollcall cert init`, or name its folder with --dir',
+      );
+    },
+  );
+  const cluster = clusterOf(authority.cert);
+  if (cluster !== undefined) return { ...authority, key: authority.key.reveal(), cluster };
+  throw new Failure(
+    `${paths.cert} was not made by \`rollcall cert init\``,
+    'make the certificate with the tools of that CA: members accept it too',
+  );
+}
+
+const HOST = /^(?:DNS|IP Address):(.+)$/;
+
+/** What the certificate to renew names. Fails when it is of anybody else. */
+async function namesToRenew({ cert: path }: Pair, uri: string): Promise<readonly string[]> {
+  const [old]: [X509Certificate, ...unknown[]] = certificatesIn(await readText(path), path);
+  const names = old.subjectAltName?.split(', ') ?? [];
+  if (names.includes(`URI:${uri}`)) return names;
+  throw new UsageError(`${path} is not of ${uri}`, 'make a new one without --renew');
+}
+
+const CERTIFICATE_MODE = 0o644;
+const PERMISSIONS = 0o777;
+const EVERYBODY = 0o007;
+
+/**
+ * Where certificates and their keys lie: NAME.crt and NAME.key in one folder. Keys are for their owner's eyes alone.
+ * Nothing is overwritten but by a renewal, which members may watch: they never see half a file. Paths of a pair.
+ */
+function pathsOf(folder: string, name: string): Pair {
+  return { cert: join(folder, `${name}.crt`), key: join(folder, `${name}.key`) };
+}
+
+/** Fails when either file is there, and leaves both as they were. */
+async function writeNew(paths: Pair, pair: Pair, folder: string): Promise<void> {
+  await makeDirectory(folder, PRIVATE_FOLDER);
+  await writeOnce(paths.key, pair.key, PRIVATE_FILE);
+  await writeOnce(paths.cert, pair.cert, CERTIFICATE_MODE).catch(async (error) => {
+    await rm(paths.key);
+    throw error;
+  });
+}
+
+async function writeOnce(path: string, text: string, mode: number): Promise<void> {
+  await writeFile(path, text, { mode, flag: 'wx' }).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'EEXIST') throw error;
+    throw new Failure(`${path} is there already`, 'move it away, or choose another --dir');
+  });
+}
+
+async function replace(paths: Pair, pair: Pair): Promise<void> {
+  const modes = { cert: await modeOf(paths.cert), key: await modeOf(paths.key) };
+  // The group of a member may be allowed to read its key, everybody is not.
+  const keyMode = (modes.key ?? PRIVATE_FILE) & ~EVERYBODY;
+  // One appears right after the other: for as long as they do not match, nobody can take them.
+  await writeWhole(paths.cert, modes.cert ?? CERTIFICATE_MODE, async (cert) => {
+    await cert.writeFile(pair.cert);
+    await writeWhole(paths.key, keyMode, (key) => key.writeFile(pair.key));
+  });
+}
+
+/** undefined: there is no such file. */
+async function modeOf(path: string): Promise<number | undefined> {
+  return stat(path).then(
+    ({ mode }) => mode & PERMISSIONS,
+    () => undefined,
+  );
+}

@@ -1,0 +1,397 @@
+/** What the doctor looks at, and what it says of it: the worst first, each with its remedy; and what is well. Pure. */
+
+import type { Examination, MemberStatusView, ServiceSummary } from '../../../client/index.js';
+import { describeStates } from '../../../format/expected-instances.js';
+import {
+  certificateTrouble,
+  describeFailures,
+  describeVersion,
+  follows,
+  isAbsent,
+  type MemberView,
+  openPortTrouble,
+  troubleIn,
+} from '../../../format/member-health.js';
+import { describeHealth } from '../../../format/service-health.js';
+import { tokenWarning } from '../../../format/tokens.js';
+import { count, describeDuration, describeSize } from '../../../format/units.js';
+import {
+  CONNECTIONS_MAX,
+  DESCRIPTORS_RESERVED,
+  DISK_FREE_BYTES_LOW,
+} from '../../../model/limits.js';
+import { quorumSize } from '../../../model/membership.js';
+import { printable } from '../../output.js';
+
+const LEVELS: readonly Level[] = ['broken', 'warning'];
+
+export function findAll(facts: ClusterFacts): Finding[] {
+  const found = [...LOOKS.flatMap((look) => look(facts)), ...findOfMachines(facts.members)];
+  return found.sort((a, b) => rank(a) - rank(b));
+}
+
+function rank({ level, check }: Finding): number {
+  return LEVELS.indexOf(level) * CHECKS.length + CHECKS.indexOf(check);
+}
+
+/** One alone is not to be compared with anybody. */
+const COMPARED: readonly Check[] = ['clocks', 'versions'];
+
+type Looked = Pick<ClusterFacts, 'members' | 'unhealthy'>;
+
+/** Whether there was anything to look at, of that member. */
+const WAS_EXAMINED: Readonly<Record<Check, (row: MemberFacts) => boolean>> = {
+  quorum: () => true,
+  members: () => true,
+  services: () => true,
+  // A way to one that answers nobody is no finding, and is not well either.
+  ports: ({ examination }) => examination?.ways.every(({ problem }) => problem === '') === true,
+  disk: ({ examination }) => examination !== undefined,
+  files: ({ examination }) => examination !== undefined,
+  memory: ({ examination }) => examination !== undefined,
+  load: ({ examination }) => examination !== undefined,
+  clocks: ({ clock }) => clock !== undefined,
+  versions: (row) => !isAbsent(row),
+  certificates: ({ view }) => view !== undefined,
+  access: (row) => !isAbsent(row),
+};
+
+/** What is well of every member, or of one of them. What was not looked at is neither well nor ill. */
+export function wellChecks(
+  { members, unhealthy }: Looked,
+  findings: readonly Finding[],
+): readonly Check[] {
+  const ill = new Set(findings.map(({ check }) => check));
+  if (unhealthy === undefined) ill.add('services');
+  return CHECKS.filter((check) => !ill.has(check) && members.every(WAS_EXAMINED[check]));
+}
+
+type Paint = (text: string, level: Level | 'ok') => string;
+
+export function reportLines(facts: Looked, findings: readonly Finding[], paint: Paint): string[] {
+  const { members } = facts;
+  const lines = findings.flatMap(({ level, who, what, remedy }) => [
+    `${paint(level.padEnd(7), level)}  ${printable(who === '' ? what : `${who}: ${what}`)}`,
+    `         remedy: ${printable(remedy)}`,
+  ]);
+  const isExamined = ({ examination }: MemberFacts) => examination !== undefined;
+  const [examined, others] = [
+    members.filter(isExamined),
+    members.filter((row) => !isExamined(row)),
+  ];
+  const well = wellChecks(facts, findings);
+  const partly = wellChecks({ ...facts, members: examined }, findings).filter(
+    (check) => examined.length > (COMPARED.includes(check) ? 1 : 0) && !well.includes(check),
+  );
+  const ok = (checks: readonly Check[], of = '') =>
+    checks.length === 0 ? [] : [`${paint('ok     ', 'ok')}  ${of}${checks.join(', ')}`];
+  const part = others.length > 0 ? `${examined.length} of ` : '';
+  const without = others.length > 0 ? `, without ${namesOf(others)}` : '';
+  const all = count(members.length, 'member');
+  return [
+    ...lines,
+    ...ok(well),
+    ...ok(partly, `of ${namesOf(examined)}: `),
+    `${part}${all} examined${without}: ${count(findings.length, 'finding')}`,
+  ];
+}
+
+const namesOf = (rows: readonly MemberFacts[]) => rows.map(({ member }) => member.name).join(', ');
+
+/** Machines that keep time differ by milliseconds. What it took to ask them is allowed for besides. */
+const CLOCK_MS_MAX = 500;
+
+const LOOKS = [
+  ...[lookAtMembers, lookAtQuorum, lookAtServices, lookAtPorts],
+  ...[lookAtClocks, lookAtVersions, lookAtCertificates, lookAtAccess, lookAtTokens],
+];
+
+function lookAtMembers({ members, status }: ClusterFacts): Finding[] {
+  return members.flatMap((row): Finding[] => {
+    const trouble = troubleIn(row, status);
+    // Without a leader there is nobody whom those that answer could follow.
+    const isBlameless = row.view !== undefined && !status.hasQuorum;
+    if (trouble === undefined || isBlameless) return [];
+    const level = follows(row, status) ? 'warning' : 'broken';
+    return [{ check: 'members', level, who: row.member.name, ...trouble }];
+  });
+}
+
+function lookAtQuorum({ members, status }: ClusterFacts): Finding[] {
+  const voters = members.filter(({ member }) => member.voter);
+  const alive = voters.filter((row) => follows(row, status)).length;
+  const spare = alive - quorumSize(voters.length);
+  if (spare > 0) return [];
+  const what = describeFailures(status, members);
+  const remedy =
+    alive < voters.length
+      ? 'bring back the members that are missing: they are named here'
+      : 'run three members or more: `rollcall serve --join` adds one';
+  const level = status.hasQuorum ? 'warning' : 'broken';
+  return [{ check: 'quorum', level, who: '', what, remedy }];
+}
+
+function lookAtServices({ unhealthy }: ClusterFacts): Finding[] {
+  return (unhealthy ?? []).map((summary) => ({
+    check: 'services',
+    // An empty service may have been scaled to zero on purpose.
+    level: summary.health === 'down' && summary.reason !== 'empty' ? 'broken' : 'warning',
+    who: summary.service,
+    what: `${describeHealth(summary)} (${describeStates(summary)})`,
+    remedy: serviceRemedy(summary),
+  }));
+}
+
+function serviceRemedy({ service, reason, suspect }: ServiceSummary): string {
+  if (reason === 'calls_failing') return `\`rollcall calls ${service}\` shows which instances fail`;
+  if (reason === 'not_ready' || reason === 'instances_down')
+    return `\`rollcall instances ${service}\` shows the instances that are not UP`;
+  return suspect === 0
+    ? `\`rollcall why ${service}\` says who left, and how`
+    : `\`rollcall events\` shows what the suspects have in common; if they are gone for good, \`rollcall deregister ${service} --suspects\``;
+}
+
+/** Of a member that does not answer anybody, its silence says enough. */
+function lookAtPorts({ members }: ClusterFacts): Finding[] {
+  const answering = new Set(
+    members.filter((row) => !isAbsent(row)).map(({ member }) => member.name),
+  );
+  return members.flatMap(({ member, examination }) =>
+    (examination?.ways ?? [])
+      .filter((way) => way.problem !== '' && answering.has(way.member))
+      .map((way): Finding => {
+        const isPeer = way.port === 'peer';
+        const what = `it does not reach the ${way.port} port of ${way.member} at ${way.address}: ${way.problem}`;
+        const whose = isPeer
+          ? 'every member must reach it'
+          : 'so clients on its machine do not either';
+        const remedy = `open it from ${member.name} in firewalls, security groups and network policies: ${whose}`;
+        return {
+          check: 'ports',
+          level: isPeer ? 'broken' : 'warning',
+          who: member.name,
+          what,
+          remedy,
+        };
+      }),
+  );
+}
+
+/** Against the one in the middle: most are right. */
+function lookAtClocks({ members }: ClusterFacts): Finding[] {
+  const clocks = members.flatMap(({ member, clock }) => (clock ? [{ ...clock, member }] : []));
+  const middle = clocks.toSorted((a, b) => a.aheadMs - b.aheadMs)[clocks.length >> 1];
+  if (middle === undefined) return [];
+  return clocks.flatMap(({ member, aheadMs, withinMs }): Finding[] => {
+    const offMs = aheadMs - middle.aheadMs;
+    if (Math.abs(offMs) <= CLOCK_MS_MAX + withinMs + middle.withinMs) return [];
+    const what = `its clock is ${describeDuration(Math.abs(offMs))} ${offMs > 0 ? 'ahead of' : 'behind'} the others`;
+    const remedy =
+      'let chrony or systemd-timesyncd set it: certificates, tokens and the times of events go by it, elections and sessions do not';
+    return [{ check: 'clocks', level: 'warning', who: member.name, what, remedy }];
+  });
+}
+
+function lookAtVersions({ members, status }: ClusterFacts): Finding[] {
+  const builds = new Map<string, string[]>();
+  for (const row of members) {
+    if (isAbsent(row)) continue;
+    const { member } = row;
+    const { version, knownVersion } = row.view ?? member;
+    // Two builds between releases may call themselves the same.
+    const build = `${version} (cluster version ${knownVersion})`;
+    builds.set(build, [...(builds.get(build) ?? []), member.name]);
+  }
+  const isMixed = builds.size > 1;
+  const newest = Math.min(...members.map(({ member }) => member.knownVersion));
+  if (!isMixed && (status.autoUpgrade || newest <= status.clusterVersion)) return [];
+  const list = [...builds].map(([version, names]) => `${names.join(', ')}: ${version}`).join('; ');
+  const what = isMixed
+    ? `the members run different builds: ${list}`
+    : `what newer builds can do waits: ${describeVersion(status, members)}`;
+  const remedy = isMixed
+    ? 'upgrade the others, one after the other: see docs/operations/upgrading.md'
+    : 'run `rollcall upgrade` once you do not want to go back';
+  return [{ check: 'versions', level: 'warning', who: '', what, remedy }];
+}
+
+function lookAtAccess({ members, status }: ClusterFacts): Finding[] {
+  return members.flatMap(({ member }): Finding[] => {
+    const trouble = openPortTrouble(member, status);
+    if (trouble === undefined) return [];
+    return [{ check: 'access', level: 'warning', who: member.name, ...trouble }];
+  });
+}
+
+function lookAtTokens({ status }: ClusterFacts): Finding[] {
+  const warning = tokenWarning(status);
+  return warning === undefined ? [] : [{ check: 'access', level: 'warning', who: '', ...warning }];
+}
+
+function lookAtCertificates({ members, now }: ClusterFacts): Finding[] {
+  return members.flatMap(({ member, view, examination }): Finding[] => {
+    const common = { check: 'certificates', who: member.name } as const;
+    const trouble = view && certificateTrouble(view, now);
+    const problem = examination?.certificateProblem ?? '';
+    const hasEnded = view !== undefined && view.certificateEndsAt < now;
+    const found: Finding[] = [];
+    if (trouble !== undefined)
+      found.push({ ...common, level: hasEnded ? 'broken' : 'warning', ...trouble });
+    if (problem !== '')
+      found.push({
+        ...common,
+        level: 'warning',
+        what: `its new certificate files are not taken: ${problem}`,
+        remedy: 'correct the files; until then the old certificate stays in use',
+      });
+    return found;
+  });
+}
+
+/** In the order in which they are shown. */
+const CHECKS = [
+  ...(['quorum', 'members', 'services', 'ports', 'disk', 'files', 'memory', 'load'] as const),
+  ...(['clocks', 'versions', 'certificates', 'access'] as const),
+] as const;
+type Check = (typeof CHECKS)[number];
+
+/** broken: it hurts now. warning: it will, or may. */
+export type Level = 'broken' | 'warning';
+
+export interface Finding {
+  readonly check: Check;
+  readonly level: Level;
+  /** Name of a member or a service; empty: the cluster. */
+  readonly who: string;
+  readonly what: string;
+  readonly remedy: string;
+}
+
+export interface MemberFacts extends MemberView {
+  /** Of its machine. */
+  readonly examination: Examination | undefined;
+  /** Why there is none; else empty. */
+  readonly unexamined: string;
+}
+
+export interface ClusterFacts {
+  /** Of a member that follows a leader, when there is one. */
+  readonly status: MemberStatusView;
+  readonly members: readonly MemberFacts[];
+  /** Services with fewer instances than they are to have; undefined: nobody could say. */
+  readonly unhealthy: readonly ServiceSummary[] | undefined;
+  /** Milliseconds since 1970. */
+  readonly now: number;
+}
+
+/** Of files or memory in use: time to act before there is none left. */
+const FULL_PERCENT = 80;
+/** A disk that takes longer for each write makes every change wait for it. Disks of servers take 1 ms or less. */
+const WRITE_SLOW_MS = 10;
+/** Two elections may begin meanwhile. */
+const WRITE_STALLED_MS = 450;
+const DISK_LOW_PERCENT = 10;
+/** Most systems allow 1024 unless they are told otherwise, which is too few. */
+const FILES_MIN = 10_000;
+/** Heartbeats come every 75 ms. */
+const HELD_UP_MS = 150;
+const SWAPPED_BYTES = 16 * 1024 * 1024;
+
+type Plain = Omit<Finding, 'who'>;
+
+const UNEXAMINED = {
+  ...({ check: 'members', level: 'warning' } as const),
+  remedy:
+    'ask again; if that does not help, upgrade it if it is older than this command, or ask with a role that may operate',
+};
+
+function findOfMachines(members: readonly MemberFacts[]): Finding[] {
+  const answering = members.filter((row) => !isAbsent(row));
+  const reasons = new Set(answering.map(({ unexamined }) => unexamined));
+  const [reason = ''] = reasons;
+  const isRefused = reasons.size === 1 && reason !== '' && answering.length > 1;
+  if (isRefused) return [{ ...UNEXAMINED, who: '', what: `no machine was examined: ${reason}` }];
+  // Of one that is absent, that was found already.
+  return answering.flatMap(findOfMachine);
+}
+
+function findOfMachine({ member, examination, unexamined }: MemberFacts): Finding[] {
+  const who = member.name;
+  if (examination === undefined)
+    return [{ ...UNEXAMINED, who, what: `its machine was not examined: ${unexamined}` }];
+  const looks = [lookAtDisk, lookAtFiles, lookAtMemory, lookAtLoad];
+  return looks.flatMap((look) => look(examination)).map((found) => ({ ...found, who }));
+}
+
+function lookAtDisk({ disk }: Examination): Plain[] {
+  const { writesMs, problem, freeBytes, totalBytes = 0 } = disk;
+  const slow = speedProblem(writesMs, problem);
+  if (freeBytes === undefined) return slow;
+  const isFull = freeBytes < DISK_FREE_BYTES_LOW;
+  if (!isFull && freeBytes * 100 >= totalBytes * DISK_LOW_PERCENT) return slow;
+  const what = `its disk has ${describeSize(freeBytes)} of ${describeSize(totalBytes)} left`;
+  const remedy =
+    'make room, or give it a larger one: a member whose log does not fit any more stops';
+  return [...slow, { check: 'disk', level: isFull ? 'broken' : 'warning', what, remedy }];
+}
+
+function speedProblem(writesMs: readonly number[], problem: string): Plain[] {
+  const remedy =
+    'see what else writes to this disk (`iostat -x 1`), and keep the data directory on a local SSD of its own';
+  if (problem !== '') {
+    const what = `it cannot write to its disk as it should: ${problem}`;
+    return [{ check: 'disk', level: 'broken', what, remedy }];
+  }
+  const median = writesMs[writesMs.length >> 1] ?? 0;
+  const longest = writesMs.at(-1) ?? 0;
+  if (median < WRITE_SLOW_MS && longest < WRITE_STALLED_MS) return [];
+  const what = `a small write takes ${Math.round(median)} ms until it is on its disk, and up to ${Math.round(longest)} ms`;
+  const level = longest < WRITE_STALLED_MS ? 'warning' : 'broken';
+  return [{ check: 'disk', level, what, remedy }];
+}
+
+function lookAtFiles({ files: { open = 0, max, connectionsMax } }: Examination): Plain[] {
+  if (max === undefined) return [];
+  const needed = CONNECTIONS_MAX + DESCRIPTORS_RESERVED;
+  const raise = `let it open ${needed}: \`LimitNOFILE=${needed}\` in its systemd unit, or \`ulimit -n ${needed}\``;
+  if (open * 100 >= max * FULL_PERCENT) {
+    const what = `it has ${open} files and connections open, and may open ${max}`;
+    return [{ check: 'files', level: 'broken', what, remedy: raise }];
+  }
+  if (max >= FILES_MIN) return [];
+  const what = `it may open only ${max} files, which leaves room for ${connectionsMax} connections of clients`;
+  return [{ check: 'files', level: 'warning', what, remedy: raise }];
+}
+
+function lookAtMemory({ memory }: Examination): Plain[] {
+  const { residentBytes, limitBytes, heapBytes, heapMaxBytes, swappedBytes = 0 } = memory;
+  const found: Plain[] = [];
+  const isFull = residentBytes * 100 >= limitBytes * FULL_PERCENT;
+  const isHeapFull = heapBytes * 100 >= heapMaxBytes * FULL_PERCENT;
+  if (isFull || isHeapFull) {
+    const what = isFull
+      ? `it takes ${describeSize(residentBytes)} of the ${describeSize(limitBytes)} that it may have`
+      : `its heap takes ${describeSize(heapBytes)} of at most ${describeSize(heapMaxBytes)}`;
+    const remedy = isFull
+      ? 'give its machine or container more memory; `rollcall tree du` shows what takes it'
+      : 'raise the bound with `NODE_OPTIONS=--max-old-space-size=MEGABYTES`; `rollcall tree du` shows what takes it';
+    found.push({ check: 'memory', level: 'warning', what, remedy });
+  }
+  if (swappedBytes >= SWAPPED_BYTES) {
+    const what = `${describeSize(swappedBytes)} of its memory were moved to disk, and each use of them waits`;
+    const remedy =
+      'turn swap off for it (`MemorySwapMax=0` in its systemd unit), and give it more memory';
+    found.push({ check: 'memory', level: 'warning', what, remedy });
+  }
+  return found;
+}
+
+function lookAtLoad({ load: { average, processors, heldUpMs } }: Examination): Plain[] {
+  const isBusy = average > 2 * processors;
+  if (heldUpMs < HELD_UP_MS && !isBusy) return [];
+  const what = isBusy
+    ? `its machine has ${count(processors, 'processor')}, and work for ${Math.round(average)}`
+    : `it was held up for ${Math.round(heldUpMs)} ms at a time`;
+  const remedy = 'find out what else runs there (`top`), and give a member a processor of its own';
+  return [{ check: 'load', level: 'warning', what, remedy }];
+}

@@ -1,0 +1,90 @@
+/** `rollcall mirror`: the live instances of another registry on this roll, for as long as servers move from there. */
+import { InvalidArgumentError } from 'commander';
+import { hostOf, isLoopback, parseEndpoint } from '../../../lib/net/address.js';
+import { ROOT } from '../../../model/path.js';
+import { type Command, withClient } from '../../context.js';
+import { parseZooKeeperPlace } from '../../import/zookeeper/url.js';
+import { parseEndpoints, parseName } from '../../parse.js';
+import type { Source } from './source.js';
+
+const HELP = `
+Follows every join, change and leave there. While that registry is out of reach its instances stay on the roll.
+
+From ZooKeeper it takes what Curator's service discovery, Spring Cloud and Dubbo register: name the node that has the
+services below it, such as /services or /dubbo.
+
+From Consul it takes all services with their health. If Consul wants a token, set CONSUL_HTTP_TOKEN.
+
+From Kubernetes it takes the pods behind all Services, as NAME.NAMESPACE, or with /NAMESPACE at the end those of one
+namespace, as NAME. In a pod it shows the token of the pod's service account, which needs the rights get, list and watch
+for endpointslices. Elsewhere let kubectl proxy run beside it, and name that.
+
+Copies have the tag mirrored-from=TAG and ids that begin with TAG. A server that registers itself with the same address
+and port replaces its copy. Copies are never mirrored again, so two clusters can mirror each other.
+
+A second process with the same source and --as waits, and takes over when the first has ended. The instances stay for 2m
+without any of them.`;
+
+/** Loads what reads such a registry when it is wanted. */
+type OpenSource = () => Promise<Source>;
+
+export function addMirror(program: Command): void {
+  const command: Command = program
+    .child('mirror', 'copy the instances of another registry while its servers move here')
+    .argument(
+      '<source>',
+      'zk://HOST:PORT/PATH of a ZooKeeper, consul://HOST:PORT of a Consul, kubernetes://HOST:PORT/NAMESPACE of an API server, or rollcall://HOST:PORT of a cluster',
+      parseSource,
+    )
+    .requiredOption('--as <tag>', 'tag of the copies: mirrored-from=TAG', parseName)
+    .action(async (open: OpenSource, flags: { readonly as: string }) => {
+      const { runMirror } = await import('./mirror.js');
+      const source = await open();
+      await withClient(command, async (client) => {
+        // A client that closes takes its instances with it; these are for the next mirror.
+        process.exit(await runMirror(client, source, flags.as));
+      });
+    })
+    .examples([
+      ['zk://10.0.0.1:2181/services --as zk', 'Curator or Spring Cloud'],
+      ['zk://10.0.0.1,10.0.0.2/dubbo --as dubbo', 'Dubbo; either ZooKeeper server will do'],
+      ['consul://10.0.0.1:8500 --as consul', 'all services of a Consul'],
+      ['kubernetes://kubernetes.default.svc:443/shop --as k8s', 'in a pod'],
+      ['kubernetes://127.0.0.1:8001/shop --as k8s', 'beside kubectl proxy'],
+      ['rollcall://10.1.0.1:8655 --as east', 'another cluster'],
+    ])
+    .addHelpText('after', HELP);
+}
+
+function parseSource(text: string): OpenSource {
+  if (text.startsWith('rollcall://')) {
+    const endpoints = parseEndpoints(text.slice('rollcall://'.length));
+    return async () => new (await import('./cluster-source.js')).ClusterSource(endpoints);
+  }
+  if (text.startsWith('consul://')) {
+    const endpoint = parseEndpoint(text.slice('consul://'.length).replace(/\/$/, ''));
+    if (endpoint === undefined) throw new InvalidArgumentError('Expected consul://HOST:PORT.');
+    const token = process.env.CONSUL_HTTP_TOKEN ?? '';
+    return async () => new (await import('./consul-source.js')).ConsulSource(endpoint, token);
+  }
+  if (text.startsWith('kubernetes://')) {
+    const [place = '', namespace = '', ...more] = text.slice('kubernetes://'.length).split('/');
+    const endpoint = parseEndpoint(place);
+    if (endpoint === undefined || more.length > 0)
+      throw new InvalidArgumentError('Expected kubernetes://HOST:PORT/NAMESPACE.');
+    return async () => {
+      const { ACCOUNT_FOLDER, KubernetesSource } = await import('./kubernetes-source.js');
+      // There `kubectl proxy` listens, which shows the API server who asks.
+      const isProxy = isLoopback(hostOf(endpoint));
+      return new KubernetesSource(endpoint, namespace, isProxy ? undefined : ACCOUNT_FOLDER);
+    };
+  }
+  if (!text.startsWith('zk://'))
+    throw new InvalidArgumentError(
+      'Expected zk://HOST:PORT/PATH, consul://HOST:PORT, kubernetes://HOST:PORT/NAMESPACE or rollcall://HOST:PORT.',
+    );
+  const place = parseZooKeeperPlace(text);
+  if (place.path === ROOT)
+    throw new InvalidArgumentError('Name the node above the services: /services, or /dubbo.');
+  return async () => new (await import('./zookeeper-source.js')).ZooKeeperSource(place);
+}

@@ -1,0 +1,251 @@
+/**
+ * Services in a live ZooKeeper, in Curator's layout or in Dubbo's. Each node is read with a watch and read again when
+ * that has fired, so one change costs one answer; a new connection reads everything anew. Only watches of one use are
+ * asked for: ZooKeeper before 3.6 knows no others.
+ */
+
+import { wholeSpec } from '../../../catalog/spec.js';
+import { decodeSpec } from '../../../codec/instance.js';
+import { type JsonObject, parseObject, recordOf, textOf } from '../../../codec/json.js';
+import { ZOOKEEPER_QUESTIONS_MAX } from '../../../model/client-limits.js';
+import type { InstanceSpec } from '../../../model/instance.js';
+import { SESSION_GRACE_MS_DEFAULT } from '../../../model/limits.js';
+import { childPath, nameOf, parentPath } from '../../../model/path.js';
+import { NO_AUTH, NO_NODE } from '../../../protocols/zookeeper/jute/codes.js';
+import { GET_CHILDREN, GET_DATA, SYNC } from '../../../protocols/zookeeper/jute/opcodes.js';
+import type { JuteReader } from '../../../protocols/zookeeper/jute/reader.js';
+import { Connection, Refusal } from '../../import/zookeeper/connection.js';
+import type { ZooKeeperPlace } from '../../import/zookeeper/url.js';
+import { inPages, type ReadList, type Source, type SourceList } from './source.js';
+
+export class ZooKeeperSource implements Source {
+  readonly name: string;
+  /** After each reconnect Curator's servers delete their nodes and create them again. */
+  readonly graceMs = SESSION_GRACE_MS_DEFAULT;
+  readonly #place: ZooKeeperPlace;
+
+  constructor(place: ZooKeeperPlace) {
+    this.name = `zk://${place.addresses.join()}${place.path}`;
+    this.#place = place;
+  }
+
+  async *follow(signal: AbortSignal): AsyncGenerator<ReadList> {
+    const { addresses, credential, path } = this.#place;
+    const connection = await Connection.open(addresses, credential);
+    const close = (): void => connection.close();
+    signal.addEventListener('abort', close, { once: true });
+    try {
+      await connection.ask(SYNC, (writer) => writer.text(path));
+      const nodes = new ServiceNodes(connection, path);
+      for (let changed: Iterable<string> = [path]; !signal.aborted; ) {
+        await nodes.readAll(changed);
+        yield () => nodes.list();
+        changed = await connection.changes();
+      }
+    } finally {
+      signal.removeEventListener('abort', close);
+      close();
+    }
+  }
+}
+
+/** What stands below a service, by name; undefined: no instance could be read from it. */
+type Found = Map<string, InstanceSpec | undefined>;
+
+interface Service {
+  readonly isDubbo: boolean;
+  readonly found: Found;
+}
+
+class ServiceNodes {
+  readonly #connection: Connection;
+  readonly #top: string;
+  readonly #services = new Map<string, Service>();
+
+  constructor(connection: Connection, top: string) {
+    this.#connection = connection;
+    this.#top = top;
+  }
+
+  /** Beside Dubbo's services stand descriptions that are none. */
+  list(): SourceList {
+    const all = [...this.#services];
+    const dubbo = all.filter(([, { isDubbo }]) => isDubbo);
+    const instances: InstanceSpec[] = [];
+    const unusable: string[] = [];
+    for (const [service, { found }] of dubbo.length > 0 ? dubbo : all)
+      for (const [name, spec] of found) {
+        if (spec !== undefined) instances.push(spec);
+        else unusable.push(`${service}/${name}: it does not say where a server is`);
+      }
+    return { instances, unusable };
+  }
+
+  /** With what is found to stand below them. */
+  async readAll(paths: Iterable<string>): Promise<void> {
+    for (let next = [...paths]; next.length > 0; ) {
+      const found: string[] = [];
+      await inPages(next, ZOOKEEPER_QUESTIONS_MAX, async (path) => {
+        found.push(...(await this.#read(path)));
+      });
+      next = found;
+    }
+  }
+
+  /** One question. Answers the paths to read next. */
+  async #read(path: string): Promise<readonly string[]> {
+    if (path === this.#top) return this.#readTop();
+    const above = parentPath(path) ?? path;
+    if (above === this.#top) return this.#readService(path);
+    const found = this.#services.get(nameOf(above));
+    if (found?.isDubbo) await this.#readProviders(path);
+    else await this.#readInstance(path);
+    return [];
+  }
+
+  async #readTop(): Promise<readonly string[]> {
+    const names = await this.#childrenOf(this.#top);
+    // Whoever removes the top has not ended all servers with it.
+    if (names === undefined) throw new Error(`it has no node ${this.#top}: check the path`);
+    const there = new Set(names);
+    for (const service of this.#services.keys())
+      if (!there.has(service)) this.#services.delete(service);
+    const fresh = names.filter((name) => !this.#services.has(name));
+    return fresh.map((name) => childPath(this.#top, name));
+  }
+
+  async #readService(path: string): Promise<readonly string[]> {
+    const names = await this.#childrenOf(path);
+    const service = nameOf(path);
+    if (names === undefined) {
+      this.#services.delete(service);
+      return [];
+    }
+    const before: Found = this.#services.get(service)?.found ?? new Map();
+    if (isDubbo(names)) {
+      this.#services.set(service, { isDubbo: true, found: before });
+      return [childPath(path, DUBBO_PROVIDERS)];
+    }
+    const known = names.filter((name) => before.has(name));
+    const found: Found = new Map(known.map((name) => [name, before.get(name)]));
+    this.#services.set(service, { isDubbo: false, found });
+    return names.filter((name) => !found.has(name)).map((name) => childPath(path, name));
+  }
+
+  async #readProviders(path: string): Promise<void> {
+    const urls = (await this.#childrenOf(path)) ?? [];
+    const service = nameOf(parentPath(path)!);
+    const before = this.#services.get(service)?.found;
+    const read = (url: string) => before?.get(url) ?? dubboInstance(service, url);
+    const found: Found = new Map(urls.map((url) => [url, read(url)]));
+    this.#services.set(service, { isDubbo: true, found });
+  }
+
+  async #readInstance(path: string): Promise<void> {
+    const answer = await this.#ask(GET_DATA, path);
+    const [service, name] = [nameOf(parentPath(path)!), nameOf(path)];
+    const found = this.#services.get(service)?.found;
+    if (answer === undefined) found?.delete(name);
+    else found?.set(name, curatorInstance(service, name, answer.bytes()));
+  }
+
+  async #childrenOf(path: string): Promise<string[] | undefined> {
+    const reader = await this.#ask(GET_CHILDREN, path);
+    return reader && Array.from({ length: Math.max(0, reader.count()) }, () => reader.text());
+  }
+
+  /** And to be told when it changes. undefined: there is no such node, and its parent tells when there is. */
+  async #ask(opcode: number, path: string): Promise<JuteReader | undefined> {
+    try {
+      return await this.#connection.ask(opcode, (writer) => {
+        writer.text(path);
+        writer.flag(true);
+      });
+    } catch (error) {
+      if (!(error instanceof Refusal)) throw error;
+      if (error.error === NO_NODE) return undefined;
+      if (error.error !== NO_AUTH) throw error;
+      throw new Error(`it lets only others read ${path}: name one, zk://USER:PASSWORD@…`);
+    }
+  }
+}
+
+/** Below a service of Dubbo's; its servers stand below the first. */
+const DUBBO_PROVIDERS = 'providers';
+const DUBBO_NODES = new Set([DUBBO_PROVIDERS, 'consumers', 'configurators', 'routers']);
+/** Of some twenty: those that tell servers of one service apart. */
+const DUBBO_TAGS = ['application', 'group', 'version', 'dubbo.tag'];
+/** Dubbo 3 keeps whole descriptions of its services beside what is meant for callers. */
+const DUBBO_METADATA = 'dubbo.';
+
+function isDubbo(children: readonly string[]): boolean {
+  return children.some((name) => DUBBO_NODES.has(name));
+}
+
+/** undefined: it holds no instance. */
+export function curatorInstance(
+  service: string,
+  id: string,
+  data: Uint8Array,
+): InstanceSpec | undefined {
+  const spec = decodeSpec(service, id, data);
+  const payload = objectOf(parseObject(data)?.payload);
+  const metadata = recordOf(payload?.metadata, textOf);
+  if (spec === undefined || Object.keys(metadata).length === 0) return spec;
+  const { zone, weight, instance_status: status, ...rest } = metadata;
+  const tags = Object.entries(rest).filter(([name]) => !name.startsWith(DUBBO_METADATA));
+  return {
+    ...spec,
+    protocol: protocolOf(metadata['dubbo.endpoints']) ?? spec.protocol,
+    zone: spec.zone || (zone ?? ''),
+    weight: countOf(weight) ?? spec.weight,
+    // Spring Cloud's word for a server that is taken out while it runs.
+    state: spec.suspect || status === 'OUT_OF_SERVICE' || status === 'DOWN' ? 'DOWN' : spec.state,
+    tags: { ...Object.fromEntries(tags), ...spec.tags },
+  };
+}
+
+/** `name`: the URL of a provider, as a name of a node. */
+export function dubboInstance(service: string, name: string): InstanceSpec | undefined {
+  const url = urlOf(name);
+  if (url === undefined || url.port === '') return undefined;
+  const said = (key: string): string => url.searchParams.get(key) ?? '';
+  const tags = DUBBO_TAGS.map((key) => [key, said(key)]).filter(([, value]) => value !== '');
+  const address = url.hostname.replace(/^\[(.*)\]$/, '$1');
+  const isOff = said('disabled') === 'true' || said('enabled') === 'false';
+  return wholeSpec({
+    service,
+    // One server may offer a service in several groups and versions.
+    id: [address, url.port, said('group'), said('version')].filter((part) => part !== '').join('-'),
+    address,
+    port: Number(url.port),
+    protocol: url.protocol.slice(0, -1),
+    basePath: url.pathname,
+    weight: countOf(said('weight')),
+    tags: Object.fromEntries(tags),
+    state: isOff ? 'DOWN' : 'UP',
+    registeredAt: countOf(said('timestamp')),
+  });
+}
+
+function urlOf(name: string): URL | undefined {
+  try {
+    return new URL(decodeURIComponent(name));
+  } catch {
+    return undefined;
+  }
+}
+
+function countOf(text: string | undefined): number | undefined {
+  return text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : undefined;
+}
+
+/** As in [{"port":20880,"protocol":"dubbo"}]. */
+function protocolOf(endpoints: string | undefined): string | undefined {
+  const list = parseObject(Buffer.from(`{"list":${endpoints ?? '[]'}}`))?.list;
+  return Array.isArray(list) ? textOf(objectOf(list[0])?.protocol) : undefined;
+}
+
+function objectOf(value: unknown): JsonObject | undefined {
+  return typeof value === 'object' && value !== null ? (value as JsonObject) : undefined;
+}

@@ -1,0 +1,429 @@
+/**
+ * `rollcall register SERVICE`: puts a server on the roll for as long as this command, or the COMMAND it
+ * wraps, lives; or for good.
+ */
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Option } from 'commander';
+import type {
+  Client,
+  ClientLogger,
+  Instance,
+  InstancePatch,
+  Registration,
+} from '../../../client/index.js';
+import { thisMachine } from '../../../client/registration/address/interfaces.js';
+import { Enrolment } from '../../../integrations/servers/registration-loop.js';
+import { isLoopback } from '../../../lib/net/address.js';
+import { systemTime } from '../../../lib/time/system-clock.js';
+import { within } from '../../../lib/time/timeout.js';
+import { isRollcallError } from '../../../model/errors.js';
+import { askedEndpoints, type Command, withClient } from '../../context.js';
+import { Exit, Failure } from '../../errors.js';
+import { type ProgramEnd, runProgram } from '../../exec/run.js';
+import { endingSignals, leaveInitToShell, onSignals, stayUntil } from '../../exec/signals.js';
+import { note, printLine } from '../../output.js';
+import {
+  parseAdvertised,
+  parseAtLeastOne,
+  parseCheck,
+  parseDurationOption,
+  parseName,
+  parsePort,
+} from '../../parse.js';
+import {
+  accepts,
+  checkTogether,
+  choosePort,
+  FIELD_OPTIONS,
+  listeningAt,
+  type RegisterFlags,
+  type Request,
+  untilAccepting,
+  type Wanted,
+  wantedBy,
+} from './request.js';
+
+const HELP = `
+With COMMAND: it gets its port in $PORT; without --port a free one is picked. It starts even if the cluster
+does not answer, and is registered as soon as the cluster does. It does not start if the cluster refuses the
+registration, for example because the id is in use. The instance is STARTING until the port accepts
+connections. Signals are passed on to COMMAND, SIGINT and SIGTERM after the instance became DRAINING. When
+COMMAND ends, the instance is deregistered and this command ends with the same exit code or signal.
+Without COMMAND the instance stays registered until Ctrl-C.
+
+With --check: STARTING until the first success, UP after --check-rise successes in a row, DOWN after
+--check-fall failures in a row. http(s):// succeeds with a status of 2xx (redirects are not followed,
+certificates are not verified), tcp:// when it connects, grpc:// when grpc.health.v1 says SERVING. Without a
+host (/health, :8081/health) the instance's own address is checked.
+
+With --static this command returns at once and the instance stays until \`rollcall deregister\`. With --check
+as well, the command goes on running and keeps the state up to date.`;
+
+export function addRegister(program: Command): void {
+  const command = program
+    .child('register', 'register a server for as long as it runs')
+    .argument('<service>', 'name of the service', parseName)
+    .argument('[command...]', 'after --: what to run while registered')
+    .action((service: string, commandLine: string[], flags: RegisterFlags) =>
+      runRegister(command, { service, commandLine, flags }),
+    );
+  addInstanceOptions(command);
+  command
+    .duration('--check-interval <duration>', 'time between health checks', 5_000)
+    .duration('--check-timeout <duration>', 'time limit of a health check', 2_000)
+    .option('--check-rise <n>', 'successes in a row that make it UP', parseAtLeastOne, 2)
+    .option('--check-fall <n>', 'failures in a row that make it DOWN', parseAtLeastOne, 3);
+  const timeout = 'removed if not heard from for this long; default: 10s';
+  const grace = 'removed this long after its process died; default: 2s';
+  command
+    .addOption(
+      new Option('--static', 'stays registered until `rollcall deregister`').conflicts([
+        'sessionTimeout',
+        'grace',
+      ]),
+    )
+    .option('--session-timeout <duration>', timeout, parseDurationOption)
+    .option('--grace <duration>', grace, parseDurationOption)
+    .option('--takeover', 'take the id from the server that has it, which is deregistered')
+    .option('--dry-run', 'show what would be registered and who holds the id; change nothing');
+  command
+    .examples([
+      ['web -- node server.js', 'on a free port, passed in $PORT'],
+      ['web --port 8080 -- ./server', 'on this port'],
+      ['web --check /health -- node server.js', 'UP or DOWN as its health check says'],
+      ['web --id blue --zone a --tag v=2 -- ./server', 'with a name and tags'],
+      ['db --port 5432 --protocol postgres', 'a server that runs already, until Ctrl-C'],
+      [
+        'db --port 5432 --address 10.0.0.9 --static --check tcp://10.0.0.9:5432',
+        'a server elsewhere, checked by this command',
+      ],
+      ['web --id blue --port 8080 --dry-run', 'check whether the id is free'],
+    ])
+    .addHelpText('after', HELP);
+}
+
+/** The most used first: help shows them at first sight. */
+function addInstanceOptions(command: Command): void {
+  const check = 'health check: http(s)://…, tcp://…, grpc://…, :8081/health or /health';
+  const { tags, address, ...others } = FIELD_OPTIONS;
+  command
+    .option('--port <port>', 'port of the server: a number, auto, or $PORT', (text) =>
+      parsePort(text, process.env),
+    )
+    .option('--check <url>', check, parseCheck)
+    .option(
+      '--id <id>',
+      'default: <hostname>-<port>, or <address>-<port> where another server has that',
+      parseName,
+    )
+    .addOption(tags)
+    .addOption(address)
+    .option(
+      '--advertise <place>',
+      'HOST:PORT or port where callers reach it, if the server itself listens elsewhere',
+      parseAdvertised,
+    );
+  for (const option of Object.values(others)) command.addOption(option);
+}
+
+async function runRegister(command: Command, request: Request): Promise<void> {
+  checkTogether(request);
+  const { commandLine, flags } = request;
+  const isWrapped = commandLine.length > 0 && flags.dryRun !== true;
+  if (isWrapped) leaveInitToShell();
+  const port = await choosePort(request);
+  const wanted = wantedBy(request, port);
+  await withClient(command, async (client) => {
+    if (flags.dryRun === true) {
+      const { dryRun } = await import('./dry-run.js');
+      return dryRun(client, wanted, askedEndpoints(command).join(', '));
+    }
+    const announce = await announceOf(flags, wanted);
+    if (!isWrapped) return registerRunning(client, wanted, announce);
+    const { code, signal } = await runRegistered(client, commandLine, wanted, announce);
+    if (code !== 0) throw new Exit(code, '', '', signal);
+  });
+}
+
+/** `announce`: tells the roll how the server fares. */
+async function registerRunning(client: Client, wanted: Wanted, announce?: Announce): Promise<void> {
+  const { service, target, options } = wanted;
+  const registration = await client.register(service, target, options);
+  const isStatic = options.static === true;
+  if (!isStatic || announce !== undefined) return hold(client, registration, isStatic, announce);
+  const remedy = `\`rollcall deregister ${service}/${registration.id}\``;
+  printLine(`${describeRegistered(registration)}; stays until ${remedy}`);
+}
+
+async function announceOf(flags: RegisterFlags, wanted: Wanted): Promise<Announce | undefined> {
+  const { check, checkInterval, checkTimeout, checkRise, checkFall } = flags;
+  if (check === undefined) return undefined;
+  const { followCheck } = await import('../../check/runner.js');
+  return (registration, signal) => {
+    const terms = {
+      target: check(listeningAt(registration.instance, wanted)),
+      intervalMs: checkInterval,
+      timeoutMs: checkTimeout,
+      rise: checkRise,
+      fall: checkFall,
+      say: (text: string) => say(registration, text),
+    };
+    return followCheck(registration, terms, signal);
+  };
+}
+
+/**
+ * A registration without a command of its own: kept until a signal comes, or until somebody else ends it. `isStatic`: it stays on the roll
+ * when we go.
+ */
+async function hold(
+  client: Client,
+  registration: Registration,
+  isStatic: boolean,
+  announce: Announce | undefined,
+): Promise<void> {
+  const toStop = isStatic ? 'Ctrl-C stops the health check' : 'Ctrl-C deregisters it';
+  const done = new AbortController();
+  const stop = onSignals(endingSignals(), () => done.abort());
+  // A script that waits for this line may send its signal at once.
+  printLine(`${describeRegistered(registration)}; ${toStop}`);
+  registration.signal.addEventListener('abort', () => done.abort(), { once: true });
+  void follow(client, registration, done.signal);
+  void announce?.(registration, done.signal);
+  await stayUntil(done.signal);
+  stop();
+  const { service, id } = registration;
+  if (registration.signal.aborted) {
+    const remedy = `see \`rollcall why ${service}/${id}\``;
+    throw new Failure(`${service}/${id} ${describeEnd(registration)}`, remedy);
+  }
+  if (isStatic) note(`rollcall: ${service}/${id} stays ${registration.instance.state}`);
+  else await leave(registration);
+}
+
+function describeRegistered({ service, id, instance, revision }: Registration): string {
+  return `registered ${service}/${id} at ${instance.url}, rev ${revision}`;
+}
+
+/** A cluster that refuses the registration at once keeps COMMAND from starting; one that is silent does not. */
+const FIRST_WORD_MS = 1_000;
+/** Nor does it keep COMMAND from its signal for longer. */
+const DRAIN_MS_MAX = 1_000;
+
+/**
+ * COMMAND runs whatever the cluster does: it is registered as soon as there is one that answers. STARTING until its port accepts,
+ * UP while it runs (or as its check says), DRAINING before a signal that ends it, off the roll as soon as it ended. Invariant:
+ * COMMAND is never left running by an end of ours. Rejects when it was refused a place before it started.
+ */
+async function runRegistered(
+  client: Client,
+  commandLine: readonly string[],
+  wanted: Wanted,
+  announce: Announce | undefined,
+): Promise<ProgramEnd> {
+  const { service, target, options } = wanted;
+  const enrolment = new Enrolment({
+    register: (said) => client.register(service, target, { ...options, ...said }),
+    state: 'STARTING',
+    log: noting(service),
+  });
+  const refused = await firstWord(enrolment);
+  const over = new AbortController();
+  const isPlaced = target.address !== undefined || options.advertise !== undefined;
+  const tell = announce ?? announceUp(isPlaced, (told) => listeningAt(told, wanted));
+  void enrolment.registered.then(
+    async (registration) => {
+      const { instance, revision } = registration;
+      say(registration, `${instance.state} at ${instance.url}, rev ${revision}`);
+      void follow(client, registration, over.signal);
+      await tell(registration, over.signal);
+    },
+    () => undefined,
+  );
+  const end = await runProgram(commandLine, {
+    environment: { ...process.env, PORT: String(target.port) },
+    over: refused,
+    beforeEnd: async (signal) => {
+      note(`rollcall: ${service}: ${signal}: draining`);
+      over.abort();
+      await drain(enrolment);
+    },
+  });
+  over.abort();
+  await leave(enrolment);
+  if (refused.aborted) throw refused.reason;
+  const how = enrolment.registration === undefined ? 'was never registered' : 'left';
+  note(`rollcall: ${service}: ${how}, ${commandLine[0]} ended with ${end.signal ?? end.code}`);
+  return end;
+}
+
+/**
+ * Resolves when the cluster agreed, cannot be reached, or is silent. Rejects when it refused; the answer aborts when that
+ * comes late: whether COMMAND may run must not depend on how busy the cluster is. Once it was out of reach, it may.
+ */
+async function firstWord(enrolment: Enrolment): Promise<AbortSignal> {
+  const refused = new AbortController();
+  const started = enrolment.start(false);
+  started.catch((error: unknown) => refused.abort(error));
+  await within(systemTime, FIRST_WORD_MS, started);
+  return refused.signal;
+}
+
+/** Some callers ask again and again: members know how long until all have heard. */
+async function drain(enrolment: Enrolment): Promise<void> {
+  const registration = await within(systemTime, DRAIN_MS_MAX, enrolment.drain());
+  if (registration !== undefined) await sleep(registration.drainWaitMs);
+}
+
+/** What happens to the registration in the background, for people. */
+function noting(service: string): ClientLogger {
+  const tell = (fields: object, message: string): void => {
+    const { error } = fields as { readonly error?: Error };
+    note(`rollcall: ${service}: ${message}${error === undefined ? '' : `: ${error.message}`}`);
+  };
+  return { debug: () => undefined, info: tell, warn: tell, error: tell };
+}
+
+const LOOK_MS = 1_000;
+const FINAL: ReadonlySet<string> = new Set(['REPLACED', 'DEREGISTERED', 'FAILED']);
+
+/** Says what becomes of a registration of this client, until `signal` aborts. Never rejects. */
+async function follow(
+  client: Client,
+  registration: Registration,
+  signal: AbortSignal,
+): Promise<void> {
+  let wasAway = false;
+  let trouble: Disposable | undefined;
+  try {
+    for await (const state of registration.states({ signal })) {
+      if (signal.aborted) break;
+      if (state === 'REGISTERED' && wasAway) say(registration, 'is registered again');
+      if (state === 'REGISTERING') say(registration, 'may have left the roll; trying again');
+      if (FINAL.has(state)) say(registration, describeEnd(registration));
+      if (state === 'SUSPENDED') trouble ??= tellTrouble(client, registration);
+      else if (state !== 'REGISTERING') trouble = void trouble?.[Symbol.dispose]();
+      wasAway = state !== 'REGISTERED';
+    }
+  } catch (error) {
+    if (!signal.aborted) say(registration, String(error));
+  } finally {
+    trouble?.[Symbol.dispose]();
+  }
+}
+
+/** Why it cannot keep its place, each reason once: a token that has ended is no fault of the network. */
+function tellTrouble(client: Client, registration: Registration): Disposable {
+  const told = new Set<string>();
+  const look = (): void => {
+    const { state, endpoints } = client.describe();
+    const reasons = endpoints.flatMap(({ lastError }) => lastError ?? []);
+    const isHeard = state === 'READY' || reasons.length === 0;
+    const found = isHeard ? ['the cluster does not confirm it'] : reasons;
+    const news = [...new Set(found)].filter((reason) => !told.has(reason));
+    for (const reason of news) told.add(reason);
+    if (news.length > 0)
+      say(registration, `cannot keep its place on the roll: ${news.join('; ')}; trying again`);
+  };
+  look();
+  const timer = setInterval(look, LOOK_MS).unref();
+  return { [Symbol.dispose]: () => clearInterval(timer) };
+}
+
+function say(registration: Registration, text: string): void {
+  note(`rollcall: ${registration.service}/${registration.id} ${text}`);
+}
+
+function describeEnd(registration: Registration): string {
+  return `is no longer registered: ${registration.reason?.message ?? registration.state}`;
+}
+
+const LEAVE_MS_MAX = 2_000;
+
+/**
+ * Leaving the roll in order, but never waiting for a cluster that does not answer: the session's grace does the rest.
+ * Never rejects.
+ */
+async function leave(registration: { close(): Promise<void> }): Promise<void> {
+  await within(systemTime, LEAVE_MS_MAX, registration.close()).catch(() => {});
+}
+
+/** Tells the roll how the server fares until `signal` aborts. Never rejects. */
+type Announce = (registration: Registration, signal: AbortSignal) => Promise<void>;
+
+type Place = Pick<Instance, 'address' | 'port'>;
+
+const LOOPBACK = ['127.0.0.1', '::1'];
+const RETRY_MS = 250;
+/** Most servers listen sooner; of others people may want to know what is waited for. */
+const LATE_MS = 5_000;
+
+/**
+ * The registered address may not be reachable from here (a translated one), so loopback counts too. `isGiven`: whoever
+ * registered it has said where it is. `placeOf`: where the server listens, of what callers are told.
+ */
+function announceUp(isGiven: boolean, placeOf: (told: Instance) => Place): Announce {
+  return async (registration, signal) => {
+    const { address, port } = placeOf(registration.instance);
+    const hosts = [...new Set([address, ...LOOPBACK])];
+    const over = new AbortController();
+    void sayIfLate(registration, { hosts, port }, AbortSignal.any([signal, over.signal]));
+    const first = await untilAccepting(hosts, port, signal);
+    over.abort();
+    if (first === undefined) return;
+    // It may have begun to listen between two of the questions.
+    const found = first === address || (await accepts(address, port)) ? address : first;
+    const moves = found !== address && isLoopback(address) && !isGiven;
+    if (!moves && found !== address) sayIfHidden(registration, found);
+    const patch: InstancePatch = moves ? { state: 'UP', address: found } : { state: 'UP' };
+    while (!signal.aborted && !registration.signal.aborted) {
+      if (await trySet(registration, patch)) return;
+      await sleep(RETRY_MS, undefined, { signal }).catch(() => {});
+    }
+  };
+}
+
+async function sayIfLate(
+  registration: Registration,
+  { hosts, port }: { readonly hosts: readonly string[]; readonly port: number },
+  signal: AbortSignal,
+): Promise<void> {
+  await sleep(LATE_MS, undefined, { signal }).catch(() => {});
+  if (signal.aborted) return;
+  const { probe } = await import('../../check/probe.js');
+  const limit = AbortSignal.any([signal, AbortSignal.timeout(LATE_MS)]);
+  const tried = hosts.map(async (host) => {
+    const verdict = await probe({ type: 'tcp', host, port }, limit);
+    return `${host}: ${verdict ?? 'connected'}`;
+  });
+  const answers = (await Promise.all(tried)).join(', ');
+  if (signal.aborted) return;
+  const remedy =
+    'if it listens on another address, say which with --address; callers cannot reach a unix socket';
+  say(registration, `is still STARTING: nobody accepts on port ${port} (${answers}); ${remedy}`);
+}
+
+/** At an address of this machine it would have answered us if it answered anybody else. */
+function sayIfHidden(registration: Registration, found: string): void {
+  const { address } = registration.instance;
+  if (isLoopback(address)) {
+    const text = `accepts connections on ${found}, not on ${address}, where callers look for it`;
+    say(registration, `${text}; register it with --address ${found}`);
+  } else if (thisMachine.addresses().includes(address)) {
+    const text = `accepts connections only on ${found}: callers on other machines cannot reach it at ${address}`;
+    say(registration, `${text}; let it listen on 0.0.0.0`);
+  }
+}
+
+/** False when it is worth another try. */
+async function trySet(registration: Registration, patch: InstancePatch): Promise<boolean> {
+  try {
+    const { revision, url } = await registration.set(patch);
+    const where = patch.address === undefined ? '' : ` at ${url}`;
+    say(registration, `UP${where}, rev ${revision}`);
+    return true;
+  } catch (error) {
+    return !isRollcallError(error) || !error.retryable;
+  }
+}

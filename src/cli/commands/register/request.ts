@@ -1,0 +1,175 @@
+/**
+ * What was asked of `rollcall register`, judged as a whole before anything is contacted: which options go
+ * together, which port, and what the SDK is to be told.
+ */
+
+import { createServer } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Option } from 'commander';
+import type * as api from '../../../client/index.js';
+import { eachField, type StatedFields } from '../../../model/instance.js';
+import { UsageError } from '../../errors.js';
+import { connectionProblem } from '../../hints/connection-failure.js';
+import {
+  type CheckPlan,
+  parseBasePath,
+  parseCount,
+  parseHost,
+  parseNamedPort,
+  parseProtocol,
+  parseState,
+  parseTag,
+} from '../../parse.js';
+
+export interface RegisterFlags {
+  readonly port?: number | 'auto';
+  readonly id?: string;
+  readonly advertise?: string;
+  readonly state?: api.InstanceState;
+  readonly check?: CheckPlan;
+  readonly checkInterval: number;
+  readonly checkTimeout: number;
+  readonly checkRise: number;
+  readonly checkFall: number;
+  readonly static?: true;
+  readonly sessionTimeout?: number;
+  readonly grace?: number;
+  readonly takeover?: true;
+  readonly dryRun?: true;
+}
+
+/** What the server says of itself, an option for each field that there is. In the order of help. */
+export const FIELD_OPTIONS: { readonly [Field in keyof StatedFields]: Option } = {
+  tags: option('--tag <key=value>', 'a label that callers can filter by, repeatable', parseTag),
+  address: option(
+    '--address <host>',
+    'where callers reach it; default: the address of this machine towards the cluster',
+    parseHost,
+  ),
+  protocol: option('--protocol <name>', 'http, https, grpc, tcp, …; default: http', parseProtocol),
+  basePath: option(
+    '--base-path <path>',
+    'path in front of each request, such as /api',
+    parseBasePath,
+  ),
+  weight: option('--weight <n>', 'share of the load; default: 100', parseCount),
+  zone: new Option('--zone <name>', 'zone in which it runs'),
+  ports: option(
+    '--named-port <name=port>',
+    'another port, such as metrics=9100, repeatable',
+    parseNamedPort,
+  ),
+  state: option('--state <state>', 'STARTING, UP, DRAINING or DOWN; default: UP', parseState),
+};
+
+function option<T>(flags: string, about: string, parse: (text: string, earlier: T) => T): Option {
+  return new Option(flags, about).argParser(parse);
+}
+
+export interface Request {
+  readonly service: string;
+  /** Empty: the server runs already, and is none of ours. */
+  readonly commandLine: readonly string[];
+  readonly flags: RegisterFlags;
+}
+
+/** What the SDK's `register` takes. */
+export interface Wanted {
+  readonly service: string;
+  readonly target: api.InstanceTarget;
+  readonly options: api.RegisterOptions;
+}
+
+export function checkTogether({ service, commandLine, flags }: Request): void {
+  const isWrapped = commandLine.length > 0;
+  if (isWrapped && flags.static) {
+    throw new UsageError(
+      '--static cannot be combined with a COMMAND',
+      `run \`rollcall register ${service} --port N --static\``,
+    );
+  }
+  if (flags.state !== undefined && (isWrapped || flags.check !== undefined)) {
+    const what = isWrapped ? 'COMMAND' : '--check';
+    throw new UsageError(`--state cannot be combined with ${what}`, 'leave out --state');
+  }
+}
+
+export async function choosePort({ commandLine, flags, service }: Request): Promise<number> {
+  if (typeof flags.port === 'number') return flags.port;
+  if (commandLine.length > 0) return findFreePort();
+  const missing = flags.port === 'auto' ? '--port auto needs a COMMAND' : 'a port is missing';
+  throw new UsageError(
+    missing,
+    `add --port N, or a command: \`rollcall register ${service} -- COMMAND\``,
+  );
+}
+
+export function wantedBy(request: Request, port: number): Wanted {
+  const { id, advertise, takeover } = request.flags;
+  const given: Readonly<Record<string, unknown>> = { ...request.flags };
+  const fields = eachField((name) => given[FIELD_OPTIONS[name].attributeName()]);
+  return {
+    service: request.service,
+    target: { port, ...(fields as Partial<StatedFields>) },
+    options: {
+      id,
+      advertise,
+      takeover,
+      static: request.flags.static,
+      state: firstState(request),
+      sessionTimeoutMs: request.flags.sessionTimeout,
+      graceMs: request.flags.grace,
+    },
+  };
+}
+
+/** Where the server itself is: what callers are told may lead through somebody who translates it. */
+export function listeningAt(
+  instance: api.Instance,
+  { target, options }: Wanted,
+): Pick<api.Instance, 'address' | 'port' | 'protocol'> {
+  if (options.advertise === undefined) return instance;
+  const { address = '127.0.0.1', port } = target;
+  return { address, port, protocol: instance.protocol };
+}
+
+/** Where nothing is known of the server, it is taken to be UP. */
+function firstState({ commandLine, flags }: Request): api.InstanceState {
+  if (flags.state !== undefined) return flags.state;
+  return commandLine.length > 0 || flags.check !== undefined ? 'STARTING' : 'UP';
+}
+
+const POLL_INTERVAL_MS = 100;
+
+/** Free on every interface now. Nothing keeps it so: COMMAND should bind it soon. */
+export function findFreePort(): Promise<number> {
+  return new Promise((resolve, reject) => {
+    const server = createServer();
+    server.once('error', reject);
+    server.listen({ port: 0, exclusive: true }, () => {
+      const address = server.address();
+      const port = typeof address === 'object' && address !== null ? address.port : 0;
+      server.close(() => resolve(port));
+    });
+  });
+}
+
+/** Resolves with the first of the hosts that accepts on the port, as soon as one does; undefined when `signal` aborts first. */
+export async function untilAccepting(
+  hosts: readonly string[],
+  port: number,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  while (!signal.aborted) {
+    const answers = await Promise.all(hosts.map((host) => accepts(host, port)));
+    if (signal.aborted) return undefined;
+    const found = hosts.find((_, i) => answers[i]);
+    if (found !== undefined) return found;
+    await sleep(POLL_INTERVAL_MS, undefined, { signal }).catch(() => {});
+  }
+  return undefined;
+}
+
+export async function accepts(host: string, port: number): Promise<boolean> {
+  return (await connectionProblem({ host, port })) === undefined;
+}

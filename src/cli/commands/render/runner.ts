@@ -1,0 +1,174 @@
+/**
+ * Keeps files as the roll is, and runs a command when one of them has changed. The command runs after the first look in any case:
+ * nobody knows whether an earlier process got that far. Whatever fails is told and tried again, until it succeeds.
+ */
+import { readFile, stat } from 'node:fs/promises';
+import { route } from '../../../catalog/routing.js';
+import type { Client, Instance } from '../../../client/index.js';
+import { maybe, writeWhole } from '../../../lib/fs/atomic-write.js';
+import { systemTime } from '../../../lib/time/system-clock.js';
+import { within } from '../../../lib/time/timeout.js';
+import type { Split } from '../../../model/split.js';
+import { describeCause, Failure } from '../../errors.js';
+import { hintService } from '../../hints/not-found.js';
+import { note, printable, writeBytes } from '../../output.js';
+import { changesOf, describeFailedHook, latestOf, runHook } from '../../watch/hooks.js';
+import { splitChangesOf } from '../../watch/splits.js';
+import { isWritable, serversOf, type Template } from './template.js';
+
+export interface Rendering {
+  readonly template: Template;
+  /** Of the template. */
+  readonly path: string;
+  /** undefined: standard output. */
+  readonly out: string | undefined;
+}
+
+export interface RenderPlan {
+  readonly renderings: readonly Rendering[];
+  readonly command?: string | undefined;
+  readonly debounceMs: number;
+  /** Of one run of the command. */
+  readonly timeoutMs: number;
+  readonly isOnce: boolean;
+}
+
+/** Of the services that the templates name. */
+interface Lists {
+  readonly instances: Map<string, readonly Instance[]>;
+  /** Undefined: it has none. */
+  readonly splits: Map<string, Split | undefined>;
+}
+
+/** After the first failure; each further pause is twice as long. */
+const AGAIN_MS = 1_000;
+const AGAIN_MS_MAX = 60_000;
+const MODE = 0o644;
+const PERMISSIONS = 0o7777;
+
+/** Ends when `signal` aborts, or after the first time. */
+export async function keepRendered(
+  client: Client,
+  plan: RenderPlan,
+  signal: AbortSignal,
+): Promise<void> {
+  const services = new Set(plan.renderings.flatMap(({ template }) => template.services));
+  const lists: Lists = { instances: new Map(), splits: new Map() };
+  const sources = [...services].flatMap((service) => [
+    instancesWith(client, service, lists, signal),
+    splitsWith(client, service, lists, signal),
+  ]);
+  const isWhole = () => Object.values(lists).every(({ size }) => size === services.size);
+  const latest = latestOf(sources, plan.debounceMs, isWhole);
+  const renderer = new Renderer(plan);
+  let coming: ReturnType<typeof latest.next> | undefined;
+  for (let failures = 0; !signal.aborted; ) {
+    // Only who asks gets the latest.
+    coming ??= latest.next();
+    const pauseMs = Math.min(AGAIN_MS * 2 ** (failures - 1), AGAIN_MS_MAX);
+    const come = failures === 0 ? await coming : await within(systemTime, pauseMs, coming);
+    if (come?.done === true) return;
+    if (come !== undefined) coming = undefined;
+    const problem = await renderer.render(lists);
+    if (plan.isOnce) {
+      if (problem !== undefined) throw new Failure(problem);
+      return;
+    }
+    failures = problem === undefined ? 0 : failures + 1;
+    if (problem !== undefined) note(`rollcall: ${problem}; trying again until it succeeds`);
+  }
+}
+
+/** The same lists after each change of how two versions share the users of one service. */
+async function* splitsWith(client: Client, service: string, lists: Lists, signal: AbortSignal) {
+  for await (const { split } of splitChangesOf(client, service, signal)) {
+    lists.splits.set(service, split);
+    yield lists;
+  }
+}
+
+/** The same lists after each change of one service. */
+async function* instancesWith(client: Client, service: string, lists: Lists, signal: AbortSignal) {
+  let reported: ReadonlySet<string> = new Set();
+  for await (const { event, instances } of changesOf(client, service, signal)) {
+    if (event.more === true) continue;
+    const warnings = warningsOf(service, instances);
+    for (const warning of warnings)
+      if (!reported.has(warning)) note(printable(`rollcall: ${warning}`));
+    reported = new Set(warnings);
+    // Only a name that never had an instance may be mistyped.
+    if (instances.length === 0 && event.type === 'snapshot') await hintService(client, service);
+    lists.instances.set(service, instances);
+    yield lists;
+  }
+}
+
+function warningsOf(service: string, instances: readonly Instance[]): string[] {
+  if (instances.length === 0)
+    return [`nobody is registered as ${service}: files are written without it`];
+  const warnings = instances
+    .filter((instance) => !isWritable(instance))
+    .map(({ id, address }) => `${service}/${id} is left out: "${address}" is not a host name`);
+  if (route(instances.filter(isWritable)).endpoints.length > 0) return warnings;
+  return [...warnings, `no instance of ${service} is UP: files are written without it`];
+}
+
+class Renderer {
+  readonly #plan: RenderPlan;
+  readonly #shown = new Map<Rendering, string>();
+  #isFirst = true;
+  #isCommandDue = true;
+
+  constructor(plan: RenderPlan) {
+    this.#plan = plan;
+  }
+
+  /** Answers what failed and may succeed later. Rejects when a file cannot even be written at first. */
+  async render({ instances, splits }: Lists): Promise<string | undefined> {
+    const called = [...instances].map(([name, all]) => {
+      return [name, serversOf(all, splits.get(name))] as const;
+    });
+    const servers = new Map(called);
+    try {
+      for (const rendering of this.#plan.renderings)
+        if (await this.#write(rendering, rendering.template.render(servers)))
+          this.#isCommandDue = true;
+    } catch (error) {
+      if (this.#isFirst) throw error;
+      return describeCause(error) ?? String(error);
+    }
+    this.#isFirst = false;
+    return this.#runCommand();
+  }
+
+  /** Whether it differs from what was there. */
+  async #write(rendering: Rendering, text: string): Promise<boolean> {
+    const { out } = rendering;
+    if (out !== undefined) return writeIfOther(out, text);
+    if (this.#shown.get(rendering) === text) return false;
+    this.#shown.set(rendering, text);
+    await writeBytes(Buffer.from(text));
+    return true;
+  }
+
+  async #runCommand(): Promise<string | undefined> {
+    const { command, timeoutMs } = this.#plan;
+    if (command === undefined || !this.#isCommandDue) return undefined;
+    const code = await runHook(command, {}, timeoutMs);
+    this.#isCommandDue = code !== 0;
+    return code === 0 ? undefined : describeFailedHook(command, code, timeoutMs);
+  }
+}
+
+/** Whoever reads it finds the old text or the new one, whole, and may read it as before. */
+async function writeIfOther(path: string, text: string): Promise<boolean> {
+  const known = await maybe(readFile(path, 'utf8'));
+  if (known === text) return false;
+  const mode = (await maybe(stat(path)))?.mode ?? MODE;
+  await writeWhole(path, mode & PERMISSIONS, async (file) => {
+    // Opening it left out what the umask of this process forbids.
+    await file.chmod(mode & PERMISSIONS);
+    await file.writeFile(text);
+  });
+  return true;
+}

@@ -1,0 +1,174 @@
+/**
+ * Templates in which servers of the roll are written down for programs that read files. The language is Mustache, which has no code
+ * of its own. A name that means nothing is refused: it would leave a hole in somebody's configuration.
+ */
+
+import type { TemplateSpans } from 'mustache';
+import Mustache from 'mustache';
+import { effectiveEndpoints } from '../../../catalog/routing.js';
+import { describeNear, nearNames } from '../../../lib/did-you-mean.js';
+import { formatHostPort, parseIp } from '../../../lib/net/address.js';
+import type { Instance } from '../../../model/instance.js';
+import { nameProblem } from '../../../model/path.js';
+import type { Split } from '../../../model/split.js';
+
+type Servers = ReadonlyMap<string, readonly Server[]>;
+
+export interface Template {
+  /** That it names, each once. */
+  readonly services: readonly string[];
+  render(servers: Servers): string;
+}
+
+type Token = TemplateSpans[number];
+
+const SERVICE = /^service\s+(\S.*)$/;
+const OF_SERVER = /^(tags|ports)\.[^.]+$/;
+/** A server chooses its id, its tags and more: none of it may begin another line or directive of the file. */
+const UNSAFE = /[^\p{L}\p{N}_.:@%+,=~?/[\]-]/gu;
+
+/** Throws an error that says what is wrong, and in which line. */
+export function readTemplate(text: string): Template {
+  const services = new Set<string>();
+  // The package's types take tokens for texts there.
+  const tokens: unknown = Mustache.parse(text).map((token) => checked(token, { text, services }));
+  if (services.size === 0)
+    throw new Error('it names no service: put {{#service NAME}} and {{/service NAME}} into it');
+  const writer = new Mustache.Writer();
+  const options = { escape: (value: unknown) => String(value).replace(UNSAFE, '_') };
+  return {
+    services: [...services],
+    render: (servers) => {
+      const view = Object.fromEntries([...servers].map(([name, list]) => [keyOf(name), list]));
+      return writer.renderTokens(
+        tokens as string[][],
+        new Mustache.Context(view),
+        undefined,
+        text,
+        options,
+      );
+    },
+  };
+}
+
+/** Dots would lead Mustache into the fields of something else. */
+const keyOf = (service: string): string => `service ${service.replaceAll('.', '/')}`;
+
+interface Place {
+  readonly text: string;
+  readonly services: Set<string>;
+  /** Between the marks of a service: fields of its servers mean something. */
+  readonly isInside?: boolean;
+}
+
+function checked(token: Token, place: Place): Token {
+  const [type, name, start] = token;
+  if (type === 'text' || type === '!' || type === '=') return token;
+  const service = SERVICE.exec(name)?.[1];
+  const isSection = type === '#' || type === '^';
+  const problem =
+    service !== undefined && isSection ? nameProblem(service) : fieldProblem(type, name, place);
+  if (problem !== undefined) {
+    const line = place.text.slice(0, start).split('\n').length;
+    throw new Error(`line ${line}: ${problem}`);
+  }
+  if (service !== undefined) place.services.add(service);
+  if (!isSection) return token;
+  const isInside = place.isInside === true || (service !== undefined && type === '#');
+  const inner = (token[4] as TemplateSpans).map((each) => checked(each, { ...place, isInside }));
+  const key = service === undefined ? name : keyOf(service);
+  return [type, key, start, token[2], inner, token[5]] as Token;
+}
+
+function fieldProblem(type: string, name: string, { isInside }: Place): string | undefined {
+  if (type === '>') return `{{>${name}}}: a template cannot hold another one`;
+  if (!isInside)
+    return `{{${name}}} stands outside of a service: put it between {{#service NAME}} and {{/service NAME}}`;
+  if (FIELDS.includes(name) || OF_SERVER.test(name)) return undefined;
+  return `servers have no field "${name}"${describeNear(nearNames(name, FIELDS))}`;
+}
+
+interface Server {
+  readonly id: string;
+  /** Unique in its service, and a number: a name that every program accepts. */
+  readonly sequence: number;
+  readonly address: string;
+  /** The address if it is an IP address, otherwise empty: for programs that take no host names. */
+  readonly ip: string;
+  readonly port: number;
+  /** With brackets around IPv6. */
+  readonly hostPort: string;
+  readonly url: string;
+  readonly protocol: string;
+  readonly basePath: string;
+  /** From 1 to WEIGHT_MAX. */
+  readonly weight: number;
+  readonly zone: string;
+  readonly state: string;
+  /** It may be dead, and is served as a last resort. */
+  readonly suspect: boolean;
+  readonly tags: Readonly<Record<string, string>>;
+  readonly ports: Readonly<Record<string, number>>;
+}
+
+/** In templates; besides, `tags.NAME` and `ports.NAME`. */
+const FIELDS: readonly string[] = [
+  'id',
+  'sequence',
+  'address',
+  'ip',
+  'port',
+  'hostPort',
+  'url',
+  'protocol',
+  'basePath',
+  'weight',
+  'zone',
+  'state',
+  'suspect',
+] satisfies (keyof Server)[];
+
+/** HAProxy takes no more. */
+const WEIGHT_MAX = 256;
+
+const HOST_NAME = /^[\w-]+(\.[\w-]+)*\.?$/;
+
+/** A proxy refuses the whole file if one address in it is neither a host name nor an IP address. */
+export function isWritable({ address }: Pick<Instance, 'address'>): boolean {
+  return HOST_NAME.test(address) || parseIp(address) !== undefined;
+}
+
+/** The endpoints of a service, in the order of joining. Empty if no instance may get traffic. */
+export function serversOf(instances: readonly Instance[], split?: Split): Server[] {
+  const places = joined(effectiveEndpoints(instances.filter(isWritable), split));
+  const most = places.reduce((largest, { weight }) => Math.max(largest, weight), 0);
+  const scale = most > WEIGHT_MAX ? WEIGHT_MAX / most : 1;
+  return places.map((place) => serverOf(place, Math.max(1, Math.round(place.weight * scale))));
+}
+
+/** Workers that share a port are one server to whoever connects to it, with the weight of all. */
+function joined(instances: readonly Instance[]): Instance[] {
+  const places = new Map<string, Instance>();
+  for (const instance of instances) {
+    const place = formatHostPort(instance.address, instance.port);
+    const first = places.get(place);
+    const shown = first === undefined || (first.suspect && !instance.suspect) ? instance : first;
+    places.set(place, { ...shown, weight: (first?.weight ?? 0) + instance.weight });
+  }
+  return [...places.values()];
+}
+
+function serverOf(instance: Instance, weight: number): Server {
+  const { id, sequence, address, port, url, protocol, basePath, zone, state } = instance;
+  const ip = parseIp(address) === undefined ? '' : address;
+  const suspect = instance.suspect === true;
+  const place = { address, ip, port, hostPort: formatHostPort(address, port), url };
+  const tags = fieldsOf(instance.tags);
+  const ports = fieldsOf(instance.ports);
+  return { id, sequence, ...place, protocol, basePath, weight, zone, state, suspect, tags, ports };
+}
+
+/** Templates find what was said, and nothing that every object has. */
+function fieldsOf<Value>(said: Readonly<Record<string, Value>>): Readonly<Record<string, Value>> {
+  return Object.assign(Object.create(null), said);
+}

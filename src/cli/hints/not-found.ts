@@ -1,0 +1,131 @@
+/**
+ * What to say of a service, an instance or a path that is not there: near names from what is. Looking for
+ * them never fails and never hides the answer that caused it.
+ */
+
+import type { Client } from '../../client/index.js';
+import { describeNear, nearNames } from '../../lib/did-you-mean.js';
+import { isRollcallError } from '../../model/errors.js';
+import { PAGE_NODES_MAX } from '../../model/limits.js';
+import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
+import { childPath, nameOf, parentPath, ROOT } from '../../model/path.js';
+import { type Exit, Failure } from '../errors.js';
+import { note, printable } from '../output.js';
+import type { InstanceName } from '../parse.js';
+import { nodesBelow } from '../walk.js';
+
+/** Of a folder's children; a near name further down is worth no more questions. */
+const NAMES_MAX = 20 * PAGE_NODES_MAX;
+const CLIMB_MAX = 64;
+
+export async function noSuchService(client: Client, service: string): Promise<Exit> {
+  return unknownService(service, await serviceNames(client));
+}
+
+/** undefined: it is there, or nobody could say. */
+export async function missingService(client: Client, service: string): Promise<Exit | undefined> {
+  const names = await serviceNames(client);
+  return names === undefined || names.includes(service)
+    ? undefined
+    : unknownService(service, names);
+}
+
+function unknownService(service: string, names: readonly string[] | undefined): Exit {
+  const near = describeNear(nearNames(service, names ?? []));
+  const isNone = names?.length === 0;
+  const empty = isNone ? ': no service is registered' : '';
+  const remedy = isNone
+    ? `register one with \`rollcall register ${service} -- COMMAND\``
+    : 'list them with `rollcall services`; a new one is there once its first server has registered';
+  return new Failure(`no service '${service}'${empty}${near}`, remedy);
+}
+
+/** `known`: ids of the service besides those on the roll, as from its record; none: nobody has left it. */
+export async function noSuchInstance(
+  client: Client,
+  { service, id }: InstanceName,
+  known: readonly string[],
+): Promise<Exit> {
+  const services = await serviceNames(client);
+  if (known.length === 0 && services?.includes(service) === false)
+    return noSuchService(client, service);
+  const list = await client.instances(service).catch(() => undefined);
+  const ids = new Set([...(list?.instances ?? []).map((instance) => instance.id), ...known]);
+  const near = nearNames(id, ids).map((name) => `${service}/${name}`);
+  const message = `no instance ${service}/${id}${describeNear(near)}`;
+  const left = known.length === 0 ? '' : `, and who left with \`rollcall why ${service}\``;
+  const remedy = `list them with \`rollcall instances ${service}\`${left}`;
+  return new Failure(message, remedy);
+}
+
+/** On stderr, after an empty list: is it the name that is wrong? */
+export async function hintService(client: Client, service: string): Promise<void> {
+  const names = await serviceNames(client);
+  if (names === undefined || names.includes(service)) return;
+  note(printable(`no service '${service}'${describeNear(nearNames(service, names))}`));
+}
+
+/** Runs `use`, and tells its NO_NODE in terms of what is there. */
+export async function onPath<T>(client: Client, path: string, use: () => Promise<T>): Promise<T> {
+  try {
+    return await use();
+  } catch (error) {
+    throw isRollcallError(error, 'NO_NODE') ? await noSuchPath(client, path) : error;
+  }
+}
+
+export async function noSuchPath(client: Client, path: string): Promise<Exit> {
+  const { folder, missing } = await lowestThere(client, path);
+  const near = nearNames(missing, await childNames(client, folder));
+  const where = childPath(folder, missing) === path ? '' : `: ${folder} has no '${missing}'`;
+  const paths = near.map((name) => childPath(folder, name));
+  const message = `no node ${path}${where}${describeNear(paths)}`;
+  return new Failure(message, `see what is there with \`rollcall tree ls ${folder}\``);
+}
+
+async function lowestThere(client: Client, path: string) {
+  let at = path;
+  for (let i = 0; i < CLIMB_MAX; i++) {
+    const folder = parentPath(at) ?? ROOT;
+    if (folder === ROOT || (await client.get(folder).catch(() => undefined)) !== undefined) {
+      return { folder, missing: nameOf(at) };
+    }
+    at = folder;
+  }
+  return { folder: ROOT, missing: nameOf(at) };
+}
+
+async function childNames(client: Client, folder: string): Promise<string[]> {
+  const names: string[] = [];
+  try {
+    for await (const { path } of nodesBelow(client, folder))
+      if (names.push(nameOf(path)) === NAMES_MAX) break;
+  } catch {
+    // What was found so far will do.
+  }
+  return names;
+}
+
+/** undefined: nobody could say. */
+async function serviceNames(client: Client): Promise<string[] | undefined> {
+  const services = await client.services().catch(() => undefined);
+  return services?.map(({ service }) => service);
+}
+
+const ANSWER_MS_MAX = 1_000;
+
+/** undefined: it is there, or who asks may not know. Members tell all others the same of both. */
+export async function noSuchNamespace(
+  endpoints: readonly string[],
+  wanted: string,
+): Promise<Exit | undefined> {
+  const { connect } = await import('../../client/index.js');
+  const terms = { namespace: DEFAULT_NAMESPACE, failFast: true, timeoutMs: ANSWER_MS_MAX };
+  await using client = connect(endpoints, terms);
+  const found = await client.admin.namespaces().catch(() => undefined);
+  const names = found?.map(({ name }) => name);
+  if (names === undefined || names.includes(wanted)) return undefined;
+  const message = `there is no namespace "${wanted}"${describeNear(nearNames(wanted, names))}`;
+  const remedy = 'see `rollcall namespace list`, or make it with `rollcall namespace create`';
+  return new Failure(message, remedy);
+}

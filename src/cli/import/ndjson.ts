@@ -1,0 +1,220 @@
+/** Nodes as lines of JSON: for people, for `grep`, and for `rollcall tree import`. What is wrong is told with its line. */
+
+import { createReadStream } from 'node:fs';
+import * as v from 'valibot';
+import { aclProblem, countProblem, sizeProblem, versionProblem } from '../../codec/fields.js';
+import { count } from '../../format/units.js';
+import type { NodeLine } from '../../model/export-format.js';
+import { LINE_BYTES_MAX, NODE_DATA_BYTES_MAX, RAISED_COUNT_MAX } from '../../model/limits.js';
+import { type AclEntry, type NodeKind, PERMISSIONS_ALL } from '../../model/node.js';
+import { isWithin, pathProblem, ROOT } from '../../model/path.js';
+import { UsageError } from '../errors.js';
+import { jsonText, note, printable } from '../output.js';
+import { describeAcl, parseAclEntry } from '../parse.js';
+import { payloadRow } from '../values/payload.js';
+
+const LINE_FEED = 0x0a;
+const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
+const Count = v.optional(v.pipe(v.number(), v.safeInteger(), v.minValue(0)), 0);
+
+/** Fields that are left out have their defaults. */
+const Line = v.strictObject({
+  path: v.string(),
+  data: v.optional(v.string(), ''),
+  encoding: v.optional(v.picklist(['utf8', 'base64']), 'utf8'),
+  isNull: v.optional(v.boolean(), false),
+  kind: v.optional(v.picklist(['persistent', 'container', 'ttl']), 'persistent'),
+  ttlMs: Count,
+  version: Count,
+  createCount: Count,
+  acl: v.optional(v.array(v.string()), []),
+});
+
+export function lineOf({ path, data, acl, ...rest }: MovedNode): string {
+  const payload = data === null ? { data: new Uint8Array(0), isNull: true as const } : { data };
+  const { kind, ttlMs, version, createCount } = rest;
+  const line: NodeLine = {
+    path,
+    ...payloadRow(payload),
+    kind,
+    ...(ttlMs > 0 && { ttlMs }),
+    version,
+    createCount,
+    ...(acl.length > 0 && { acl: describeAcl(acl) }),
+  };
+  return jsonText(line);
+}
+
+/** Throws a text that says what is wrong. */
+export function nodeOfLine(text: string): MovedNode {
+  const parsed = v.safeParse(Line, parseJson(text));
+  if (!parsed.success) throw new Error(describeIssue(parsed.issues[0]));
+  const { data, encoding, isNull, acl, ...rest } = parsed.output;
+  if (encoding === 'base64' && !BASE64.test(data)) throw new Error('data is not base64');
+  const entries = acl.flatMap((entry) => parseAclEntry(entry));
+  const node = { ...rest, data: isNull ? null : Buffer.from(data, encoding), acl: entries };
+  const problem = nodeProblem(node);
+  if (problem !== undefined) throw new Error(problem);
+  return node;
+}
+
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    throw new Error('not JSON');
+  }
+}
+
+function describeIssue(issue: v.InferIssue<typeof Line>): string {
+  const name = v.getDotPath(issue);
+  if (name === null) return 'not an object with the path of a node';
+  if (issue.type === 'strict_object' && issue.expected === 'never')
+    return `"${name}" is no field of a node`;
+  if (issue.received === 'undefined') return `${name} is missing`;
+  return `${name} must be ${issue.expected ?? 'a whole number from 0'}, got ${issue.received}`;
+}
+
+export interface NumberedNode {
+  readonly node: MovedNode;
+  readonly line: number;
+}
+
+/** `-`: standard input. Ends with an error at the first line that is wrong. */
+export async function* readNodes(file: string): AsyncGenerator<NumberedNode> {
+  const name = file === '-' ? 'standard input' : file;
+  const decoder = new TextDecoder('utf-8', { fatal: true });
+  let line = 0;
+  const wrong = (problem: string): UsageError =>
+    new UsageError(`${name}, line ${line}: ${problem}`, 'correct that line, then run it again');
+  for await (const bytes of splitLines(file === '-' ? process.stdin : createReadStream(file))) {
+    line++;
+    if (bytes === undefined) throw wrong(`longer than ${LINE_BYTES_MAX} bytes`);
+    if (bytes.length === 0) continue;
+    let node: MovedNode;
+    try {
+      node = nodeOfLine(decoder.decode(bytes));
+    } catch (error) {
+      throw wrong(error instanceof TypeError ? 'not UTF-8' : (error as Error).message);
+    }
+    yield { node, line };
+  }
+}
+
+/** undefined, and nothing more: a line is too long to be a node. */
+export async function* splitLines(
+  stream: AsyncIterable<Buffer>,
+): AsyncGenerator<Uint8Array | undefined> {
+  let parts: Buffer[] = [];
+  let held = 0;
+  for await (const chunk of stream) {
+    let start = 0;
+    for (let end = chunk.indexOf(LINE_FEED); end >= 0; end = chunk.indexOf(LINE_FEED, start)) {
+      yield Buffer.concat([...parts, chunk.subarray(start, end)]);
+      parts = [];
+      held = 0;
+      start = end + 1;
+    }
+    parts.push(chunk.subarray(start));
+    held += chunk.length - start;
+    if (held > LINE_BYTES_MAX) return yield undefined;
+  }
+  if (held > 0) yield Buffer.concat(parts);
+}
+
+/** A node on its way from one tree to another: what can be kept of it. */
+export interface MovedNode {
+  readonly path: string;
+  /** null: none at all, which ZooKeeper's clients tell from empty data. */
+  readonly data: Uint8Array | null;
+  readonly kind: Exclude<NodeKind, 'ephemeral'>;
+  readonly ttlMs: number;
+  /** Empty: everyone may do everything. */
+  readonly acl: readonly AclEntry[];
+  /** Changes of the data. */
+  readonly version: number;
+  /** Creates below it, ever: the next number of a sequential name. */
+  readonly createCount: number;
+}
+
+/** Why no tree here can hold it. */
+export function nodeProblem(node: MovedNode): string | undefined {
+  const { path, data, acl, version, createCount, kind, ttlMs } = node;
+  if ((kind === 'ttl') !== ttlMs > 0) return 'ttlMs belongs to nodes of kind ttl, above 0';
+  if (createCount > RAISED_COUNT_MAX) return `createCount is above ${RAISED_COUNT_MAX}`;
+  return (
+    pathProblem(path) ??
+    sizeProblem('data', data?.length ?? 0, NODE_DATA_BYTES_MAX) ??
+    aclProblem(acl) ??
+    countProblem('version', version) ??
+    versionProblem(version) ??
+    countProblem('createCount', createCount)
+  );
+}
+
+/** Everyone's list, as it is kept here: empty. */
+export function keptAcl(acl: readonly AclEntry[]): readonly AclEntry[] {
+  const [first] = acl;
+  const isOpen = first?.scheme === 'world' && first.permissions === PERMISSIONS_ALL;
+  return acl.length === 1 && isOpen ? [] : acl;
+}
+
+/** Whoever may not change a list is shown "x" in the place of its digests: kept so, it would keep everybody out. */
+export function isMasked(acl: readonly AclEntry[]): boolean {
+  return acl.some(({ scheme, id }) => scheme === 'digest' && id.endsWith(':x'));
+}
+
+export const MASKED = 'only those who may change its access list can read it';
+
+/** Where a path below `from` stands below `to`; undefined: it is not below it. */
+export function movedPath(path: string, from: string, to: string): string | undefined {
+  if (!isWithin(path, from)) return undefined;
+  const rest = path === from ? '' : path.slice(from === ROOT ? 0 : from.length);
+  return (to === ROOT ? rest : to + rest) || ROOT;
+}
+
+/** Only the first are named; the others appear once these are corrected. */
+const NAMED_MAX = 20;
+
+/** `there`: as it comes, already. `differing`: something else is there, and stays. */
+export type Fate = 'created' | 'there' | 'differing' | 'replaced';
+
+export class Tally {
+  readonly fates: Record<Fate, number> = { created: 0, there: 0, differing: 0, replaced: 0 };
+  ephemerals = 0;
+  leftOut = 0;
+  #named = 0;
+
+  settled(path: string, fate: Fate): void {
+    this.fates[fate]++;
+    if (fate === 'differing') this.#name(`${path}: differs from what is there, which stays`);
+  }
+
+  /** With all below it. */
+  leaveOut(path: string, why: string): void {
+    this.leftOut++;
+    this.#name(`${path}: left out: ${why}`);
+  }
+
+  get changed(): number {
+    return this.fates.created + this.fates.replaced;
+  }
+
+  describe(): string {
+    const { created, there, differing, replaced } = this.fates;
+    const parts = [
+      `${count(created, 'node')} created`,
+      ...(replaced > 0 ? [`${replaced} replaced`] : []),
+      ...(there > 0 ? [`${there} there already`] : []),
+      ...(differing > 0 ? [`${differing} differ and stay (--overwrite replaces them)`] : []),
+      ...(this.ephemerals > 0 ? [`${this.ephemerals} ephemeral, not copied`] : []),
+      ...(this.leftOut > 0 ? [`${this.leftOut} left out`] : []),
+    ];
+    return parts.join(', ');
+  }
+
+  #name(line: string): void {
+    if (this.#named++ < NAMED_MAX) note(printable(line));
+    else if (this.#named === NAMED_MAX + 1) note('…and more');
+  }
+}

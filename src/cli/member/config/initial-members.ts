@@ -1,0 +1,80 @@
+/** The founders of a cluster as a setting names them, and what a member may be called. */
+
+import {
+  type HostPort,
+  isPort,
+  isWildcard,
+  parseHostPort,
+  parseIp,
+} from '../../../lib/net/address.js';
+import type { InitialMember } from '../../../server/data-dir.js';
+
+export const MEMBER_NAME = /^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$/i;
+export const NAME_RULE = 'must be letters, digits, dots and dashes, at most 63';
+const QUOTED_LENGTH_MAX = 60;
+
+/** Why nobody could be called so. */
+export function memberNameProblem(name: string): string | undefined {
+  return MEMBER_NAME.test(name) ? undefined : `a member's name ${NAME_RULE}, not ${quote(name)}`;
+}
+
+/** "r1=HOST:PORT,r2=…" as flags have it, or names with their addresses as files do. */
+export function readInitialMembers(given: string | Readonly<Record<string, unknown>>) {
+  const parts = typeof given === 'string' ? given.split(',').map(splitMember) : entriesOf(given);
+  const problems = parts.flatMap((part) =>
+    typeof part === 'string' ? [part] : memberProblems(part),
+  );
+  const members = parts.filter((part) => typeof part !== 'string');
+  for (const what of ['name', 'peerAddress'] as const) {
+    const twice = firstDuplicate(members.map((member) => member[what]));
+    if (twice !== undefined) problems.push(`names ${twice} twice`);
+  }
+  return { members, problems };
+}
+
+function entriesOf(given: Readonly<Record<string, unknown>>): (InitialMember | string)[] {
+  return Object.entries(given).map(([name, address]) =>
+    typeof address === 'string'
+      ? { name, peerAddress: address }
+      : `has ${quote(address)} for ${name}, which must be HOST:PORT`,
+  );
+}
+
+function splitMember(part: string): InitialMember | string {
+  const equals = part.indexOf('=');
+  if (equals < 1) return `has "${part.trim()}", which must be NAME=HOST:PORT`;
+  return { name: part.slice(0, equals).trim(), peerAddress: part.slice(equals + 1).trim() };
+}
+
+function memberProblems({ name, peerAddress }: InitialMember): string[] {
+  if (!MEMBER_NAME.test(name)) return [`has a member "${name}": a name ${NAME_RULE}`];
+  const place = splitAddress(peerAddress);
+  if (place === undefined) return [`has "${peerAddress}" for ${name}, which must be HOST:PORT`];
+  if (!isWildcard(place.host)) return [];
+  return [
+    `has ${peerAddress} for ${name}: no other member can reach that, name an address of its machine`,
+  ];
+}
+
+function firstDuplicate(values: readonly string[]): string | undefined {
+  return values.find((value, i) => values.indexOf(value) !== i);
+}
+
+export function quote(value: unknown): string {
+  const text = typeof value === 'number' ? String(value) : (JSON.stringify(value) ?? 'nothing');
+  return text.length > QUOTED_LENGTH_MAX ? `${text.slice(0, QUOTED_LENGTH_MAX)}…` : text;
+}
+
+/** Where a member is reached. */
+export function splitAddress(address: string): HostPort | undefined {
+  const place = parseHostPort(address);
+  return place !== undefined && isPort(place.port) && isHost(place.host) ? place : undefined;
+}
+
+export function isHost(text: string): boolean {
+  if (parseIp(text) !== undefined) return true;
+  // The system reads "0" and "127.1" as IPv4 addresses, which nobody sees in them.
+  return (
+    /^[a-z0-9_]([a-z0-9_.-]{0,252})?$/i.test(text) && !/(^|\.)(\d+|0x[0-9a-f]*)\.?$/i.test(text)
+  );
+}

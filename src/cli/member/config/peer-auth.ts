@@ -1,0 +1,170 @@
+/**
+ * By what members know each other: a join secret, certificates, or both. The settings, what must hold between them, and
+ * the files that they name. Says what is wrong with a secret's file, never what it holds.
+ */
+import { readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import * as v from 'valibot';
+import type { Logger } from '../../../lib/environment.js';
+import { Secret } from '../../../lib/secret.js';
+import { DEFAULT_CLUSTER } from '../../../model/cluster-epoch.js';
+import { JOIN_SECRET_BYTES_MAX, JOIN_SECRET_BYTES_MIN } from '../../../model/limits.js';
+import { SECRET_MODES, type SecretMode } from '../../../security/auth/join-secret.js';
+import { type CredentialFiles, readCredentials } from '../../../security/tls/credentials.js';
+import { WatchedCredentials } from '../../../security/tls/reloader.js';
+import type { Trust } from '../../../server/disaster-recovery/recover.js';
+import type { MemberConfig } from '../../../server/main.js';
+import { EXIT, Exit, Failure } from '../../errors.js';
+
+const FILE_RULE = 'must be a file';
+const FILE = v.pipe(v.string(FILE_RULE), v.nonEmpty(FILE_RULE));
+const TLS_MODES = ['accept', 'prefer', 'require'] as const;
+
+export const TRUST_SETTINGS = {
+  'join-secret-file': FILE,
+  'join-secret-mode': v.picklist(SECRET_MODES, `must be one of ${SECRET_MODES.join(', ')}`),
+  'tls-dir': FILE,
+  'tls-cert': FILE,
+  'tls-key': FILE,
+  'tls-ca': FILE,
+  tls: v.picklist(TLS_MODES, `must be one of ${TLS_MODES.join(', ')}`),
+} as const;
+
+const TLS_FILES = ['tls-cert', 'tls-key', 'tls-ca'] as const;
+
+/** Undefined: not given. */
+export type TrustSettings = {
+  readonly [Name in Exclude<keyof typeof TRUST_SETTINGS, 'tls-dir'>]: string | undefined;
+};
+
+export interface TrustFiles {
+  readonly joinSecret: { readonly file: string; readonly mode: SecretMode } | undefined;
+  readonly tls:
+    | { readonly files: CredentialFiles; readonly mode: (typeof TLS_MODES)[number] }
+    | undefined;
+}
+
+/** Where `rollcall cert` has written them, unless they are named one by one. */
+export function filesIn(
+  dir: string | undefined,
+  member: string,
+  named: TrustSettings,
+): Pick<TrustSettings, (typeof TLS_FILES)[number]> {
+  const at = (file: string) => (dir === undefined ? undefined : join(dir, file));
+  return {
+    'tls-cert': named['tls-cert'] ?? at(`${member}.crt`),
+    'tls-key': named['tls-key'] ?? at(`${member}.key`),
+    'tls-ca': named['tls-ca'] ?? at('ca.crt'),
+  };
+}
+
+export function trustOf(settings: TrustSettings): TrustFiles {
+  const { 'tls-cert': cert, 'tls-key': key, 'tls-ca': ca } = settings;
+  const mode = TLS_MODES.find((name) => name === settings.tls) ?? 'require';
+  const isTls = cert !== undefined && key !== undefined && ca !== undefined;
+  const tls = isTls ? { files: { cert, key, ca }, mode } : undefined;
+  return { joinSecret: joinSecretOf(settings), tls };
+}
+
+function joinSecretOf(settings: TrustSettings): TrustFiles['joinSecret'] {
+  const { 'join-secret-file': file, 'join-secret-mode': given } = settings;
+  const mode = SECRET_MODES.find((name) => name === given) ?? 'require';
+  return file === undefined ? undefined : { file, mode };
+}
+
+/** Whether a member must prove itself to be heard. */
+export function isProofWanted({ joinSecret, tls }: TrustFiles): boolean {
+  return joinSecret?.mode === 'require' || tls?.mode === 'require';
+}
+
+export function trustProblems(settings: TrustSettings, label: (name: string) => string): string[] {
+  const isIdle = settings['join-secret-mode'] && settings['join-secret-file'] === undefined;
+  const idle = isIdle ? [`${label('join-secret-mode')} needs --join-secret-file as well`] : [];
+  return [...idle, ...tlsProblems(settings, label)];
+}
+
+function tlsProblems(settings: TrustSettings, label: (name: string) => string): string[] {
+  const missing = TLS_FILES.filter((name) => settings[name] === undefined);
+  const given = [...TLS_FILES, 'tls' as const].find((name) => settings[name] !== undefined);
+  if (given === undefined || missing.length === 0) return [];
+  return [`${label(given)} needs ${missing.map((name) => `--${name}`).join(' and ')} as well`];
+}
+
+interface Owner {
+  readonly name: string;
+  readonly cluster: string;
+  readonly trust: TrustFiles;
+}
+
+/** Throws when the files cannot be used. They are looked at for as long as the process lives. */
+export async function openTrust(
+  { name, cluster, trust }: Owner,
+  log: Logger,
+): Promise<Pick<MemberConfig, 'joinSecret' | 'tls'>> {
+  const { joinSecret: secret, tls } = trust;
+  const joinSecret = secret && { value: readJoinSecret(secret.file), mode: secret.mode };
+  if (tls === undefined) return { joinSecret };
+  const source = await WatchedCredentials.open(tls.files, {
+    member: { cluster, member: name },
+    log,
+  });
+  return { joinSecret, tls: { source, mode: tls.mode } };
+}
+
+/** As `openTrust`, and nothing is kept. */
+export async function checkTrust({ name, cluster, trust }: Owner): Promise<void> {
+  const { joinSecret, tls } = trust;
+  if (joinSecret !== undefined) readJoinSecret(joinSecret.file);
+  if (tls !== undefined) await readCredentials(tls.files, Date.now(), { cluster, member: name });
+}
+
+/** The same, as flags of commands that ask members. */
+export interface TrustFlags {
+  readonly cluster?: string;
+  readonly joinSecretFile?: string;
+  readonly tlsCert?: string;
+  readonly tlsKey?: string;
+  readonly tlsCa?: string;
+}
+
+/** Undefined: no files were given. The certificate may be that of any member. */
+export async function readTrust(flags: TrustFlags): Promise<Trust | undefined> {
+  const settings = {
+    ...{ 'join-secret-file': flags.joinSecretFile, 'join-secret-mode': undefined, tls: undefined },
+    ...{ 'tls-cert': flags.tlsCert, 'tls-key': flags.tlsKey, 'tls-ca': flags.tlsCa },
+  };
+  const [wrong] = trustProblems(settings, (name) => `--${name}`);
+  if (wrong !== undefined) throw new Exit(EXIT.usage, wrong, '');
+  const { joinSecret, tls } = trustOf(settings);
+  if (joinSecret === undefined && tls === undefined) return undefined;
+  return {
+    cluster: flags.cluster ?? DEFAULT_CLUSTER,
+    joinSecret: joinSecret && readJoinSecret(joinSecret.file),
+    credentials: tls && (await readCredentials(tls.files, Date.now())),
+  };
+}
+
+const REMEDY = 'make one with `openssl rand -hex 32`, and give each member the same';
+
+/** White space around it does not count: editors leave some. */
+export function readJoinSecret(path: string): Secret<Uint8Array> {
+  const secret = Buffer.from(readSmallFile(path).trim());
+  if (secret.length >= JOIN_SECRET_BYTES_MIN) return new Secret(secret);
+  throw problem(
+    `${path} holds ${secret.length} characters: a join secret has ${JOIN_SECRET_BYTES_MIN} at least`,
+  );
+}
+
+function readSmallFile(path: string): string {
+  try {
+    const found = statSync(path);
+    if (found.isFile() && found.size <= JOIN_SECRET_BYTES_MAX) return readFileSync(path, 'utf8');
+  } catch (error) {
+    throw problem(`the join secret cannot be read: ${(error as Error).message}`);
+  }
+  throw problem(
+    `${path} is no file with a join secret: that has at most ${JOIN_SECRET_BYTES_MAX} bytes`,
+  );
+}
+
+const problem = (text: string): Exit => new Failure(text, REMEDY);

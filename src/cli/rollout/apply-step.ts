@@ -1,0 +1,247 @@
+/** What people do to a rollout, each one write, whoever leads it. What cannot be done throws an Exit that says why. */
+
+import { isOver, nextOf, returned, rolloutFields, rolloutOf } from '../../catalog/rollout.js';
+import { initialBaseline } from '../../catalog/rollout-baseline.js';
+import { DEFAULT_LIMITS } from '../../catalog/rollout-verdict.js';
+import { isOfNew, splitOf, stageOf } from '../../catalog/split.js';
+import type { Client } from '../../client/index.js';
+import type { Time } from '../../lib/environment.js';
+import { pause, within } from '../../lib/time/timeout.js';
+import { faredOf } from '../../model/call-stats.js';
+import { isRollcallError } from '../../model/errors.js';
+import { type Instance, isHealthy } from '../../model/instance.js';
+import type { Baseline, Rollout, RolloutLimits } from '../../model/rollout.js';
+import type { Split } from '../../model/split.js';
+import { Failure } from '../errors.js';
+import {
+  changeSettings,
+  checkServed,
+  nameOf,
+  newSeed,
+  readServed,
+  readSettings,
+  requireSettings,
+  type Served,
+  type Settings,
+  settingsWith,
+  shareOf,
+} from '../settings.js';
+import { checkVerifyFlag, StepVerifier, type Verify } from './verify.js';
+
+interface Plan {
+  readonly version: string;
+  readonly steps: readonly number[];
+  readonly everyMs: number;
+  readonly limits?: RolloutLimits;
+  readonly requiresVerify?: boolean;
+}
+
+/** One of the same version that is under way goes on as it is. */
+export async function begin(client: Client, service: string, plan: Plan): Promise<void> {
+  const served = await readServed(client, service);
+  const { version, steps, everyMs, limits = DEFAULT_LIMITS, requiresVerify = false } = plan;
+  const usual = await readBaseline(client, served, version);
+  const stored = { steps, everyMs, usual, limits, requiresVerify };
+  const first = { ...stored, state: 'running', since: Date.now(), why: '' } as const;
+  const change = (settings: Settings): Settings => {
+    const present = rolloutOf(settings);
+    if (present !== undefined && !isOver(present)) {
+      checkSame(service, present, version);
+      checkVerifyFlag(service, present, requiresVerify);
+      return settings;
+    }
+    const split = firstOf(served, splitOf(settings), plan);
+    const { fields, ...others } = settingsWith(served, settings, () => split);
+    return { ...others, fields: { ...fields, ...rolloutFields({ ...first, split }) } };
+  };
+  await changeSettings(client, served, { change, reason: `rollout of ${version}` });
+}
+
+async function readBaseline(client: Client, served: Served, version: string): Promise<Baseline> {
+  const { services, reports } = await client.calls(served.service);
+  const split = splitOf(served.settings);
+  // Under the split of an earlier version, both sides are old versions now.
+  const isSame = split !== undefined && nameOf(split) === version;
+  const before = reports.map((report) => ({
+    who: report.who,
+    old: isSame ? report.old : faredOf(report.old.times, report.new.times),
+  }));
+  return initialBaseline(services[0], before);
+}
+
+function checkSame(service: string, { split }: Rollout, version: string): void {
+  if (nameOf(split) === version) return;
+  const message = `${service} has a rollout of ${nameOf(split)} under way, at ${split.weight} %`;
+  const remedy = `wait for its end, or take it back with \`rollcall rollout undo ${service}\``;
+  throw new Failure(message, remedy);
+}
+
+/** A version that comes again after it was taken back has others for its first users. */
+function firstOf(served: Served, before: Split | undefined, { version, steps }: Plan): Split {
+  const split = shareOf(version, steps[0]!)(served, before)!;
+  checkServed(served, split);
+  checkOthers(served, split);
+  if (before?.seed !== split.seed || before.weight === 0) return { ...split, seed: newSeed() };
+  if (before.weight <= split.weight) return split;
+  const message = `${before.weight} % of the users have ${version} already`;
+  throw new Failure(message, `begin with a step of ${before.weight} or more`);
+}
+
+/** Without them all users have the version whatever its share, and old servers that come later would get most of them. */
+function checkOthers({ service, instances }: Served, split: Split): void {
+  if (instances.some((each) => isHealthy(each) && !isOfNew(each, split))) return;
+  const message = `all users of ${service} have ${nameOf(split)} already: no server of another version is UP`;
+  throw new Failure(
+    message,
+    'a rollout is for the next version, while servers of the old one still run',
+  );
+}
+
+type Change = (rollout: Rollout) => Rollout;
+
+/** Gives what it is then. */
+export async function alter(
+  client: Client,
+  service: string,
+  change: Change,
+  reason?: string,
+): Promise<Rollout> {
+  const first = { service, settings: await requireSettings(client, service) };
+  let changed!: Rollout;
+  const write = (settings: Settings): Settings => {
+    changed = change(known(service, settings));
+    return { ...settings, fields: { ...settings.fields, ...rolloutFields(changed) } };
+  };
+  await changeSettings(client, first, { change: write, reason });
+  return changed;
+}
+
+export function known(service: string, settings: Settings): Rollout {
+  const rollout = rolloutOf(settings);
+  if (rollout !== undefined) return rollout;
+  throw new Failure(
+    `${service} has no rollout`,
+    `\`rollcall split ${service}\` shows whether two versions run side by side`,
+  );
+}
+
+export const to =
+  (state: 'running' | 'paused'): Change =>
+  (rollout) => {
+    if (!isOver(rollout)) return { ...rollout, state };
+    const { split } = rollout;
+    const end = rollout.state === 'done' ? 'all its steps are done' : 'it was taken back';
+    throw new Failure(
+      `the rollout of ${nameOf(split)} is over: ${end}`,
+      '`rollcall rollout start` begins another',
+    );
+  };
+
+export const back =
+  (why: string): Change =>
+  (rollout) =>
+    rollout.state === 'returned' ? rollout : returned(rollout, why, Date.now());
+
+interface Conductor {
+  readonly client: Client;
+  readonly time: Time;
+  readonly service: string;
+  /** Each time that it stands elsewhere, and at first. */
+  say(rollout: Rollout): void;
+  /** Must be set exactly if the rollout requires verification. */
+  readonly verify?: Verify | undefined;
+}
+
+/** Undefined: the split was set by hand meanwhile. */
+type End = { readonly rollout: Rollout | undefined };
+
+const LOOK_MS = 1_000;
+const RELEASE_MS_MAX = 2_000;
+
+export const rolloutLock = (service: string): string => `/locks/rollout-${service}`;
+
+/**
+ * Takes a rollout to its end: looks every second how the new version fares, and writes what follows. Of several that do so one works and
+ * the others wait, and go on from where it stands. Invariant: what is written follows from the settings that it takes the place of.
+ * Rejects when the signal aborts.
+ */
+export async function conduct(host: Conductor, signal: AbortSignal): Promise<Rollout | undefined> {
+  const { client, time, service } = host;
+  const stage = { name: '', sinceMs: 0 };
+  for (;;) {
+    const held = await client.lock(rolloutLock(service)).acquire({ signal }).catch(passOver);
+    if (held === undefined) {
+      await pause(time, LOOK_MS, signal);
+      continue;
+    }
+    const over = AbortSignal.any([signal, held.signal]);
+    const verifier = host.verify && new StepVerifier(host.verify, over);
+    let end: End | undefined;
+    try {
+      while (!over.aborted && end === undefined) {
+        end = await look(host, stage, verifier).catch(passOver);
+        if (end === undefined) await pause(time, LOOK_MS, over);
+      }
+    } finally {
+      const released = within(time, RELEASE_MS_MAX, held.release()).catch(() => {});
+      await verifier?.stop();
+      await released;
+    }
+    if (end !== undefined) return end.rollout;
+  }
+}
+
+/** A member that is away, or somebody who has just changed the settings: the next look finds out. */
+function passOver(error: unknown): undefined {
+  if (!isRollcallError(error) || !(error.retryable || error.code === 'BAD_VERSION')) throw error;
+}
+
+/** Returns the instances of the new version that are UP. */
+export async function newInstances(
+  client: Client,
+  service: string,
+  { split }: Rollout,
+): Promise<readonly Instance[]> {
+  const { instances } = await client.instances(service);
+  return instances.filter((each) => isHealthy(each) && isOfNew(each, split));
+}
+
+interface Stage {
+  name: string;
+  sinceMs: number;
+}
+
+async function look(
+  host: Conductor,
+  stage: Stage,
+  verifier: StepVerifier | undefined,
+): Promise<End | undefined> {
+  const { client, time, service } = host;
+  const settings = await readSettings(client, service);
+  const rollout = rolloutOf(settings);
+  if (rollout === undefined || isOver(rollout)) return { rollout };
+  checkVerifyFlag(service, rollout, verifier !== undefined);
+  const name = `${stageOf(rollout.split)} ${rollout.state}`;
+  if (stage.name !== name) {
+    // Another machine may have begun this step: its clock is believed for no more than the step takes.
+    const agoMs = Math.min(Math.max(0, time.wallMs() - rollout.since), rollout.everyMs);
+    Object.assign(stage, { name, sinceMs: time.nowMs() - agoMs });
+    host.say(rollout);
+  }
+  const instances = () => newInstances(client, service, rollout);
+  await verifier?.start(rollout.split, instances);
+  const { split, reports } = await client.calls(service, { minutes: 1 });
+  const next = nextOf(rollout, {
+    reports: split === stageOf(rollout.split) ? reports : [],
+    forMs: time.nowMs() - stage.sinceMs,
+    now: time.wallMs(),
+    verification: verifier?.resultFor(rollout.split),
+  });
+  if (next === undefined) return undefined;
+  // A version without instances must not advance: the first to return would get its whole share.
+  if (next.state !== 'returned' && (await instances()).length === 0) return undefined;
+  const { policy, minimumHealthy, fields, version } = settings;
+  const after = { policy, minimumHealthy, fields: { ...fields, ...rolloutFields(next) } };
+  await client.admin.setService(service, after, { version, reason: next.why || 'rollout' });
+  return isOver(next) ? { rollout: next } : undefined;
+}

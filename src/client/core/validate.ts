@@ -1,0 +1,293 @@
+/**
+ * What callers give, checked where they give it: what is none fails its own call at once and by name,
+ * and never travels on a connection that others use.
+ */
+import { SPANS } from '../../codec/balancing-fields.js';
+import { parseEndpoint } from '../../lib/net/address.js';
+import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
+import { checkNames, type NamesOf, type NameTable } from '../../model/check-options.js';
+import { RollcallError } from '../../model/errors.js';
+import { INSTANCE_STATES, STATED_FIELDS } from '../../model/instance.js';
+import { nameProblem } from '../../model/path.js';
+import { codec } from '../../rpc/definitions.js';
+import { textProblem } from '../../rpc/schema.js';
+import type * as api from '../types.js';
+
+export function check(option: string, isFit: boolean, wanted: string): asserts isFit {
+  if (!isFit) throw invalid(`option ${option} must be ${wanted}`);
+}
+
+/** What a call cannot do without. */
+export function checkObject(option: string, value: unknown): void {
+  check(option, typeof value === 'object' && value !== null, 'an object');
+}
+
+export function checkWork(option: string, work: unknown): void {
+  check(option, typeof work === 'function', 'a function');
+}
+
+/** `problem`: as a message tells it, `.field: what is wanted`. */
+export function checkRequest(problem: string | undefined): void {
+  if (problem !== undefined) throw invalid(problem.replace(/^\./, ''));
+}
+
+/** Text that can be sent as it stands. */
+export function checkText(option: string, value: unknown): asserts value is string {
+  check(option, typeof value === 'string', 'a string');
+  const problem = textProblem(value);
+  if (problem !== undefined) throw invalid(option + problem);
+}
+
+export function checkName(what: string, name: unknown): void {
+  const problem = typeof name === 'string' ? nameProblem(name) : 'must be a string';
+  if (problem !== undefined) throw invalid(`${what}: ${problem}`);
+}
+
+/** Why this is no deadline, or undefined when it is. */
+export function timeoutProblem(timeoutMs: number): string | undefined {
+  if (typeof timeoutMs === 'number' && timeoutMs >= 0 && timeoutMs <= TIMER_MS_MAX)
+    return undefined;
+  return `timeoutMs must be from 0 to ${TIMER_MS_MAX}: ${timeoutMs}`;
+}
+
+export function checkTimeout(timeoutMs: number): void {
+  const problem = timeoutProblem(timeoutMs);
+  if (problem !== undefined) throw invalid(problem);
+}
+
+/** Unset is fit. */
+export function checkWhole(option: string, value: number | undefined): void {
+  const isFit = value === undefined || (Number.isInteger(value) && value >= 0);
+  check(option, isFit && (value ?? 0) <= TIMER_MS_MAX, `a whole number from 0 to ${TIMER_MS_MAX}`);
+}
+
+export function checkSignal(signal: AbortSignal | undefined): void {
+  check('signal', isSignal(signal), 'an AbortSignal');
+}
+
+/** Also one of another realm or library. */
+export function isSignal(signal: AbortSignal | undefined): boolean {
+  return signal === undefined || typeof signal?.addEventListener === 'function';
+}
+
+export function checkState(state: unknown): void {
+  const states: readonly unknown[] = INSTANCE_STATES;
+  check('state', state === undefined || states.includes(state), INSTANCE_STATES.join(', '));
+}
+
+/** Of a service that is followed. */
+export function checkFollowed(
+  call: 'discover' | 'roll',
+  service: unknown,
+  options: api.RollOptions,
+): void {
+  checkOptions(call, options);
+  checkName('service', service);
+  checkFilter(options.filter);
+  checkSignal(options.signal);
+}
+
+export function checkFilter(filter: api.InstanceFilter | undefined): void {
+  if (filter === undefined) return;
+  check('filter', typeof filter === 'object' && filter !== null, '{ tags, zone, states }');
+  const { tags, zone = '', states = [] } = filter;
+  check('filter.states', Array.isArray(states), 'a list of states');
+  for (const state of states) checkState(state);
+  const problem = codec('InstanceFilter').problem({ tags, zone });
+  checkRequest(problem && `filter${problem}`);
+}
+
+const SCOPES: readonly unknown[] = ['node', 'children', 'subtree'];
+
+export function checkWatch(path: string, options: api.WatchOptions): void {
+  checkOptions('watch', options);
+  const { scope = 'node', from = 'snapshot', buffer = 1, onOverflow = 'resync', signal } = options;
+  checkText('path', path);
+  check('scope', SCOPES.includes(scope), SCOPES.join(', '));
+  const isRevision = Number.isSafeInteger(from) && (from as number) >= 0;
+  check('from', isRevision || from === 'snapshot' || from === 'now', 'snapshot, now or a revision');
+  check('buffer', Number.isInteger(buffer) && buffer >= 1, 'a whole number from 1');
+  check('onOverflow', onOverflow === 'resync' || onOverflow === 'fail', 'resync or fail');
+  checkSignal(signal);
+}
+
+/** As members are named: HOST:PORT, with brackets where they belong. */
+export function checkedEndpoint(text: string): string {
+  const endpoint = parseEndpoint(text);
+  if (endpoint === undefined) throw invalid(`an endpoint must be HOST:PORT, got "${text}"`);
+  return endpoint;
+}
+
+export function invalid(message: string): RollcallError {
+  return new RollcallError('INVALID_ARGUMENT', message);
+}
+
+const CALL: NamesOf<api.CallOptions> = { signal: true, timeoutMs: true, consistency: true };
+const BY: NamesOf<api.By> = { who: true, reason: true };
+const RULE: NamesOf<api.RuleOptions> = { ...CALL, ...BY, acceptLosses: true };
+
+const MEMBER: NamesOf<api.MemberCallOptions> = { ...CALL, endpoint: true, member: true };
+const VERSION: NamesOf<api.VersionOptions> = { ...CALL, version: true };
+const SIGNAL = { signal: true } as const;
+const FILTER: NamesOf<api.InstanceFilter> = { tags: true, zone: true, states: true };
+const PICK: NamesOf<api.PickOptions> = { exclude: true, key: true, role: true, tags: true };
+const RETRY: NamesOf<api.RetryPolicy> = { initialMs: true, maxMs: true };
+const TLS: NamesOf<api.TlsOptions> = { ca: true, certificate: true, key: true, serverName: true };
+
+const named = (spans: object): NameTable =>
+  Object.fromEntries(Object.keys(spans).map((name) => [name, true]));
+const BALANCING: NamesOf<api.BalancingOptions> = {
+  zone: true,
+  overprovisioning: true,
+  failover: true,
+  slowStartMs: true,
+  panicPercent: true,
+  subset: true,
+  boundedLoad: true,
+  ejection: named(SPANS.ejection),
+  breaker: named(SPANS.breaker),
+  serviceBreaker: named(SPANS.serviceBreaker),
+  limits: named(SPANS.limits),
+  retry: named(SPANS.retry),
+};
+
+const NAMES = {
+  connect: {
+    timeoutMs: true,
+    learnMembers: true,
+    failFast: true,
+    label: true,
+    root: true,
+    namespace: true,
+    locality: { zone: true },
+    retry: RETRY,
+    tls: TLS,
+    token: true,
+    insecure: true,
+    savedRolls: true,
+    logger: true,
+    signal: true,
+  } satisfies NamesOf<api.ClientOptions>,
+  ready: CALL,
+  states: SIGNAL,
+  get: CALL,
+  list: {
+    ...CALL,
+    after: true,
+    limit: true,
+    withData: true,
+    recursive: true,
+  } satisfies NamesOf<api.ListOptions>,
+  create: {
+    ...CALL,
+    kind: true,
+    sequential: true,
+    ttlMs: true,
+    acl: true,
+    parents: true,
+  } satisfies NamesOf<api.CreateOptions>,
+  put: CALL,
+  set: VERSION,
+  delete: { ...VERSION, ...BY, recursive: true } satisfies NamesOf<api.DeleteOptions>,
+  acl: CALL,
+  setAcl: VERSION,
+  history: CALL,
+  transact: { ...CALL, ...BY } satisfies NamesOf<api.TransactOptions>,
+  watch: {
+    scope: true,
+    from: true,
+    signal: true,
+    buffer: true,
+    onOverflow: true,
+  } satisfies NamesOf<api.WatchOptions>,
+  session: { timeoutMs: true, graceMs: true, signal: true } satisfies NamesOf<api.SessionOptions>,
+  services: CALL,
+  instances: { ...CALL, filter: FILTER } satisfies NamesOf<api.InstancesOptions>,
+  register: {
+    ...CALL,
+    ...STATED_FIELDS,
+    id: true,
+    advertise: true,
+    takeover: true,
+    static: true,
+    sessionTimeoutMs: true,
+    graceMs: true,
+    drainOnSigterm: true,
+  } satisfies NamesOf<api.RegisterOptions>,
+  'target of register': { ...STATED_FIELDS, port: true } satisfies NamesOf<api.InstanceTarget>,
+  deregister: { ...CALL, ...BY, incarnation: true },
+  discover: {
+    filter: FILTER,
+    balancer: true,
+    balancing: BALANCING,
+    signal: true,
+  } satisfies NamesOf<api.DiscoverOptions>,
+  roll: { filter: FILTER, signal: true } satisfies NamesOf<api.RollOptions>,
+  status: MEMBER,
+  members: MEMBER,
+  'discovery.ready': { ...CALL, min: true },
+  pick: PICK,
+  acquire: { ...PICK, attempt: true, repeated: true } satisfies NamesOf<api.AcquireOptions>,
+  run: {
+    ...PICK,
+    signal: true,
+    timeoutMs: true,
+    attemptTimeoutMs: true,
+    idempotent: true,
+    isFailure: true,
+    isFailureResponse: true,
+  } satisfies NamesOf<api.RunOptions>,
+  value: { parse: true, signal: true } satisfies NamesOf<api.ValueOptions<unknown>>,
+  drain: { waitMs: true },
+  campaign: { timeoutMs: true, signal: true } satisfies NamesOf<api.LockOptions>,
+  'election.run': { value: true, signal: true } satisfies NamesOf<api.ElectionRunOptions>,
+  observe: SIGNAL,
+  leader: CALL,
+  lock: { timeoutMs: true, signal: true } satisfies NamesOf<api.LockOptions>,
+  ids: { bits: true } satisfies NamesOf<api.IdsOptions>,
+  semaphore: { limit: true } satisfies NamesOf<api.SemaphoreOptions>,
+  'admin read': CALL,
+  'admin act': { ...CALL, ...BY },
+  'rule act': RULE,
+  setMode: { ...RULE, acceptStrangersAsMembers: true } satisfies NamesOf<api.AccessModeOptions>,
+  events: { ...MEMBER, since: true, instance: true } satisfies NamesOf<api.EventsOptions>,
+  slowRequests: { ...MEMBER, since: true } satisfies NamesOf<api.SlowRequestsOptions>,
+  calls: { ...CALL, minutes: true } satisfies NamesOf<api.CallsOptions>,
+  callers: { ...MEMBER, service: true, limit: true } satisfies NamesOf<api.CallersOptions>,
+  largestNodes: { ...MEMBER, count: true } satisfies NamesOf<api.LargestNodesOptions>,
+  examine: MEMBER,
+  removeNamespace: { ...CALL, ...BY, recursive: true },
+  previewRegister: { ...CALL, takeover: true, static: true },
+  overrides: { ...CALL, service: true },
+  departures: { ...CALL, id: true },
+  changeMember: { ...CALL, ...BY, dryRun: true } satisfies NamesOf<api.ChangeMemberOptions>,
+  upgrade: { ...CALL, ...BY, dryRun: true, auto: true } satisfies NamesOf<api.UpgradeOptions>,
+  settings: {
+    policy: true,
+    minimumHealthy: true,
+    fields: true,
+  } satisfies NamesOf<api.ServiceSettingsInput>,
+  audit: { ...CALL, values: true } satisfies NamesOf<api.AuditOptions>,
+  forget: { ...CALL, ...BY, value: true } satisfies NamesOf<api.ForgetOptions>,
+  'limits of setQuota': { nodesMax: true, bytesMax: true },
+  override: { ...CALL, ...BY, until: true } satisfies NamesOf<api.OverrideOptions>,
+  setService: { ...VERSION, ...BY },
+  token: {
+    service: true,
+    roles: true,
+    ttlMs: true,
+    formerMs: true,
+  } satisfies NamesOf<api.TokenTerms>,
+  'rule change': {
+    ...{ kind: true, name: true, mode: true, grants: true, roles: true, removed: true },
+  } satisfies NamesOf<api.RuleChange>,
+  issuer: { issuer: true, audience: true, keys: true } satisfies NamesOf<api.IssuerTerms>,
+  explain: { verb: true, path: true, identities: true },
+} as const;
+
+export type CallName = keyof typeof NAMES;
+
+/** The options of each call, by name: whatever else a caller states is refused. Held complete by the types. */
+export function checkOptions(call: CallName, options: unknown): void {
+  checkNames(call, options, NAMES[call]);
+}

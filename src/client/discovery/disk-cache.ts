@@ -1,0 +1,480 @@
+/**
+ * Keeps the last known list of every view of a client on disk. Invariants: one write at a time, of one
+ * service no more often than every few seconds; nothing replaces what is newer; nobody waits for a disk, and
+ * no trouble with one is more than a line in the log.
+ */
+import { createHash } from 'node:crypto';
+import { readdir, readFile, rm, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { clusterOf, isSameCluster } from '../../catalog/epoch-compare.js';
+import { filterText } from '../../catalog/filter.js';
+import { decodeInstance, encodeInstance, instancePath } from '../../codec/instance.js';
+import { type JsonObject, parseObject, textOf } from '../../codec/json.js';
+import { decodeSettings } from '../../codec/settings.js';
+import type { Time } from '../../lib/environment.js';
+import { writeWhole } from '../../lib/fs/atomic-write.js';
+import { makeDirectory, PRIVATE_FILE, PRIVATE_FOLDER } from '../../lib/fs/directories.js';
+import { SAVED_ROLL_BYTES_MAX, SAVED_ROLLS_MAX } from '../../model/client-limits.js';
+import { firstHistory, historyToken } from '../../model/cluster-epoch.js';
+import { asClusterId, asRevision } from '../../model/ids.js';
+import type { Instance } from '../../model/instance.js';
+import type { Override } from '../../model/node.js';
+import { nameProblem } from '../../model/path.js';
+import { statFrom } from '../../rpc/convert.js';
+import { Alarm } from '../core/time.js';
+import type * as api from '../types.js';
+
+export interface KeeperHost {
+  readonly time: Time;
+  readonly log: api.ClientLogger;
+  /** To which this client belongs; empty: it is not known yet. */
+  history(): api.HistoryName;
+}
+
+const WRITE_EVERY_MS = 5_000;
+/** With nothing new: the file says when its list was last known to be current. */
+const REFRESH_MS = 300_000;
+/** After a write that failed. */
+const RETRY_MS = 60_000;
+/** A client that closes waits no longer for its disk. */
+const CLOSE_MS = 2_000;
+
+export function keepRolls(folder: string | undefined, host: KeeperHost): RollKeeper | undefined {
+  return folder === undefined ? undefined : new RollKeeper(new RollFiles(folder), host);
+}
+
+export class RollKeeper implements SavedRolls {
+  readonly #files: RollFiles;
+  readonly #host: KeeperHost;
+  readonly #places = new Set<KeptRoll>();
+  readonly #alarm: Alarm;
+  readonly #refresh: Alarm;
+  #writing: Promise<void> | undefined;
+  /** It was told, and nothing has gone well since. */
+  #isFailing = false;
+  #tidyAtMs = 0;
+  /** It closes: what there is to write is written now. */
+  #isHurried = false;
+  #isClosed = false;
+
+  constructor(files: RollFiles, host: KeeperHost) {
+    this.#files = files;
+    this.#host = host;
+    this.#alarm = new Alarm(host.time, () => this.#start());
+    this.#refresh = new Alarm(host.time, () => this.#noteAll());
+  }
+
+  open(asked: SavedSubject & { readonly take: () => SavedRoll | undefined }): SavedPlace {
+    const place: KeptRoll = { ...asked, isDirty: false, notBeforeMs: 0, stamp: undefined };
+    this.#places.add(place);
+    this.#refresh.by(this.#host.time.nowMs() + REFRESH_MS);
+    return {
+      load: () => this.#load(place),
+      note: () => this.#note(place),
+      end: () => this.#end(place),
+    };
+  }
+
+  /** What is known now is written, if the disk takes it in time. */
+  async close(): Promise<void> {
+    this.#isHurried = true;
+    for (const place of this.#places) this.#note(place);
+    const late = new Promise<void>((resolve) => this.#host.time.after(CLOSE_MS, resolve));
+    await Promise.race([this.#writeAll(), late]);
+    this.#isClosed = true;
+    this.#alarm.stop();
+    this.#refresh.stop();
+  }
+
+  async #writeAll(): Promise<void> {
+    await this.#writing;
+    await this.#start();
+  }
+
+  async #load(place: KeptRoll): Promise<SavedRoll | undefined> {
+    const { service } = place;
+    const { log } = this.#host;
+    try {
+      const { roll, refused } = (await this.#files.read(place)) ?? {};
+      const isOurs = isSameCluster(roll?.history, this.#host.history());
+      const reason = isOurs ? refused : 'it is of another cluster';
+      if (reason === undefined) return roll;
+      const file = this.#files.path(place);
+      log.warn({ service, file, reason }, 'the saved list of a service is not used');
+    } catch (error) {
+      log.warn({ service, error }, 'the saved list of a service cannot be read');
+    }
+    return undefined;
+  }
+
+  #note(place: KeptRoll): void {
+    if (this.#isClosed) return;
+    place.isDirty = true;
+    this.#alarm.by(Math.max(this.#host.time.nowMs(), place.notBeforeMs));
+  }
+
+  #noteAll(): void {
+    for (const place of this.#places) this.#note(place);
+    this.#refresh.by(this.#host.time.nowMs() + REFRESH_MS);
+  }
+
+  /** Written once more, and let go. */
+  #end(place: KeptRoll): void {
+    const last = place.take();
+    place.take = () => last;
+    place.isEnded = true;
+    place.notBeforeMs = 0;
+    this.#note(place);
+  }
+
+  #start(): Promise<void> {
+    this.#writing ??= this.#writeDue().finally(() => {
+      this.#writing = undefined;
+      for (const place of this.#places) if (place.isDirty) this.#note(place);
+    });
+    return this.#writing;
+  }
+
+  async #writeDue(): Promise<void> {
+    for (const place of this.#places) {
+      const isDue = this.#isHurried || place.notBeforeMs <= this.#host.time.nowMs();
+      if (!place.isDirty || !isDue) continue;
+      place.isDirty = false;
+      const kept = place.take();
+      if (place.isEnded === true) this.#places.delete(place);
+      if (kept !== undefined) await this.#write(place, kept);
+    }
+  }
+
+  async #write(place: KeptRoll, roll: SavedRoll): Promise<void> {
+    const { time, log } = this.#host;
+    place.notBeforeMs = time.nowMs() + WRITE_EVERY_MS;
+    try {
+      if (await this.#isOlder(place, roll)) return;
+      await this.#files.write(place, roll);
+      place.stamp = await this.#files.stamp(place);
+      await this.#tidy();
+      this.#isFailing = false;
+    } catch (error) {
+      place.notBeforeMs = time.nowMs() + RETRY_MS;
+      if (!this.#isFailing) log.warn({ error }, 'last known instances cannot be saved');
+      this.#isFailing = true;
+    }
+  }
+
+  async #tidy(): Promise<void> {
+    const { time } = this.#host;
+    if (time.nowMs() < this.#tidyAtMs) return;
+    this.#tidyAtMs = time.nowMs() + REFRESH_MS;
+    await this.#files.tidy(time.wallMs());
+  }
+
+  /** Than what another process has written meanwhile. */
+  async #isOlder(place: KeptRoll, roll: SavedRoll): Promise<boolean> {
+    if ((await this.#files.stamp(place)) === place.stamp) return false;
+    const { roll: found } = (await this.#files.read(place)) ?? {};
+    return found !== undefined && isNewer(found, roll, this.#host.time.wallMs());
+  }
+}
+
+interface KeptRoll extends SavedSubject {
+  take: () => SavedRoll | undefined;
+  isDirty: boolean;
+  isEnded?: boolean;
+  notBeforeMs: number;
+  /** Of the file as it was last written here. */
+  stamp: string | undefined;
+}
+
+/** Revisions of one history can be compared; of two, only times that have come. */
+function isNewer(a: SavedRoll, b: SavedRoll, wallMs: number): boolean {
+  const isComparable = a.history !== '' && a.history === b.history;
+  if (isComparable && a.revision !== b.revision) return a.revision > b.revision;
+  return a.currentAt > b.currentAt && a.currentAt <= wallMs;
+}
+
+/**
+ * Saved lists as files of one folder: a reader finds the old one or the new one, whoever writes and whenever
+ * power goes. Work is done in turns. Refuses what is too large, both ways; rejects as the file system does.
+ */
+const UNFINISHED_MS_MAX = 3_600_000;
+const TOO_LARGE = `it has more than ${SAVED_ROLL_BYTES_MAX} bytes`;
+
+export class RollFiles {
+  readonly #folder: string;
+
+  constructor(folder: string) {
+    this.#folder = folder;
+  }
+
+  /** undefined: there is none. */
+  async read(subject: SavedSubject): Promise<DecodedRoll | undefined> {
+    const path = this.path(subject);
+    const found = await maybe(stat(path));
+    if (found === undefined) return undefined;
+    if (found.size > SAVED_ROLL_BYTES_MAX) return { refused: TOO_LARGE };
+    const bytes = await maybe(readFile(path));
+    if (bytes === undefined) return undefined;
+    const decoding = decodeRoll(subject, bytes);
+    for (let step = decoding.next(); ; step = decoding.next()) {
+      if (step.done) return step.value;
+      await nextTurn();
+    }
+  }
+
+  /** Durable when it resolves. */
+  async write(subject: SavedSubject, roll: SavedRoll): Promise<void> {
+    await makeDirectory(this.#folder, PRIVATE_FOLDER);
+    await writeWhole(this.path(subject), PRIVATE_FILE, async (file) => {
+      let bytes = 0;
+      for (const piece of encodeRoll(subject, roll)) {
+        bytes += piece.length;
+        if (bytes > SAVED_ROLL_BYTES_MAX) throw new RangeError(TOO_LARGE);
+        await file.writeFile(piece);
+      }
+    });
+  }
+
+  /** Which writing of it stands there: another one, another text; empty: none. */
+  async stamp(subject: SavedSubject): Promise<string> {
+    const found = await maybe(stat(this.path(subject)));
+    return found === undefined ? '' : `${found.ino} ${found.mtimeMs} ${found.size}`;
+  }
+
+  /** What was left by writers that died, and the oldest lists where there are too many. */
+  async tidy(nowMs: number): Promise<void> {
+    const names = await readdir(this.#folder);
+    for (const name of names.filter((each) => UNFINISHED.test(each))) {
+      const found = await maybe(stat(join(this.#folder, name)));
+      if (found !== undefined && nowMs - found.mtimeMs > UNFINISHED_MS_MAX)
+        await this.#remove(name);
+    }
+    const rolls = names.filter((each) => NAME.test(each));
+    if (rolls.length > SAVED_ROLLS_MAX) await this.#removeOldest(rolls);
+  }
+
+  path(subject: SavedSubject): string {
+    return join(this.#folder, fileName(subject));
+  }
+
+  async #removeOldest(names: readonly string[]): Promise<void> {
+    const aged: { name: string; mtimeMs: number }[] = [];
+    for (const name of names) {
+      const found = await maybe(stat(join(this.#folder, name)));
+      if (found !== undefined) aged.push({ name, mtimeMs: found.mtimeMs });
+    }
+    aged.sort((a, b) => a.mtimeMs - b.mtimeMs);
+    const surplus = aged.slice(0, Math.max(0, aged.length - SAVED_ROLLS_MAX));
+    for (const { name } of surplus) await this.#remove(name);
+  }
+
+  async #remove(name: string): Promise<void> {
+    await rm(join(this.#folder, name), { force: true });
+  }
+}
+
+async function maybe<T>(asked: Promise<T>): Promise<T | undefined> {
+  try {
+    return await asked;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
+    throw error;
+  }
+}
+
+const READABLE_MAX = 60;
+const DIGEST_CHARS = 16;
+const NAME = /\.[0-9a-f]{16}\.roll$/;
+/** What a writer that died has left. */
+const UNFINISHED = /\.[0-9a-f]{16}\.roll\.unfinished-[0-9a-f-]+$/;
+
+/** For people to the left, for sure to the right: file systems differ in letters and case. */
+export function fileName({ service, filter }: SavedSubject): string {
+  const readable = service.toLowerCase().replace(/[^a-z0-9-]+/g, '_');
+  const whole = `${service}\n${filterText(filter)}`;
+  const digest = createHash('sha256').update(whole).digest('hex').slice(0, DIGEST_CHARS);
+  return `${readable.slice(0, READABLE_MAX)}.${digest}.roll`;
+}
+
+export type DecodedRoll =
+  | { readonly roll: SavedRoll; readonly refused?: undefined }
+  | { readonly roll?: undefined; readonly refused: string };
+
+const VERSION = 1;
+const HEADER = `rollcall saved roll ${VERSION}\n`;
+const HEADER_BYTES_MAX = 64;
+const TRAILER = /^sha256 ([0-9a-f]{64})\n$/;
+const TRAILER_BYTES = 'sha256 \n'.length + 64;
+/** About two milliseconds of work. */
+const PIECE_INSTANCES = 100;
+const PIECE_BYTES = 1024 * 1024;
+const NEWLINE = 10;
+const TAB = 9;
+
+/**
+ * The text of a saved list: a line that says what it is, a line of facts, a line an instance, and the
+ * checksum of all that. It comes and is taken in pieces, so that a long list is not one long turn. Invariant:
+ * what `encodeRoll` did not write whole, for this subject, is refused with a reason, and never throws.
+ */
+export function* encodeRoll(subject: SavedSubject, roll: SavedRoll): Generator<Buffer, undefined> {
+  const hash = createHash('sha256');
+  const first = Buffer.from(`${HEADER}${JSON.stringify(factsOf(subject, roll))}\n`);
+  hash.update(first);
+  yield first;
+  for (let i = 0; i < roll.instances.length; i += PIECE_INSTANCES) {
+    const lines = roll.instances.slice(i, i + PIECE_INSTANCES).map(encodeLine);
+    const piece = Buffer.from(lines.join(''));
+    hash.update(piece);
+    yield piece;
+  }
+  yield Buffer.from(`sha256 ${hash.digest('hex')}\n`);
+}
+
+/** Yields between pieces of work. */
+export function* decodeRoll(
+  subject: SavedSubject,
+  bytes: Buffer,
+): Generator<undefined, DecodedRoll, undefined> {
+  const strange = headerProblem(bytes);
+  if (strange !== undefined) return { refused: strange };
+  const body = bytes.subarray(0, Math.max(0, bytes.length - TRAILER_BYTES));
+  const hash = createHash('sha256');
+  for (let i = 0; i < body.length; i += PIECE_BYTES) {
+    hash.update(body.subarray(i, i + PIECE_BYTES));
+    yield;
+  }
+  const trailer = TRAILER.exec(bytes.toString('latin1', body.length));
+  if (trailer?.[1] !== hash.digest('hex')) return { refused: 'it is damaged: wrong checksum' };
+  return yield* decodeBody(subject, body.subarray(HEADER.length));
+}
+
+function headerProblem(bytes: Buffer): string | undefined {
+  const start = bytes.toString('latin1', 0, HEADER_BYTES_MAX);
+  if (start.startsWith(HEADER)) return undefined;
+  const version = /^rollcall saved roll ([1-9][0-9]{0,8})\n/.exec(start)?.[1];
+  return version === undefined
+    ? 'it is not a saved list'
+    : `its format ${version} is of a newer version`;
+}
+
+function* decodeBody(subject: SavedSubject, body: Buffer): Generator<undefined, DecodedRoll> {
+  const end = body.indexOf(NEWLINE);
+  const facts = parseObject(body.subarray(0, Math.max(0, end)));
+  if (facts === undefined) return { refused: 'its header is missing' };
+  const isIts = facts.service === subject.service && facts.filter === filterText(subject.filter);
+  if (!isIts) return { refused: 'it is of another service' };
+  const instances = new Map<string, Instance>();
+  for (let at = end + 1; at < body.length; ) {
+    const next = body.indexOf(NEWLINE, at);
+    const instance = decodeLine(subject.service, body.subarray(at, Math.max(at, next)));
+    if (instance === undefined || instances.has(instance.id)) {
+      return { refused: 'it has a line that is not an instance' };
+    }
+    instances.set(instance.id, instance);
+    at = next + 1;
+    if (instances.size % PIECE_INSTANCES === 0) yield;
+  }
+  const roll = rollOf(facts, [...instances.values()]);
+  return roll === undefined ? { refused: 'its header is invalid' } : { roll };
+}
+
+function factsOf(subject: SavedSubject, roll: SavedRoll): JsonObject {
+  const { history = '', revision, currentAt, settings, instances } = roll;
+  const whole = { service: subject.service, filter: filterText(subject.filter) };
+  const whose = { clusterId: clusterOf(history), history };
+  return { ...whole, ...whose, revision, currentAt, instances: instances.length, settings };
+}
+
+function rollOf(facts: JsonObject, instances: readonly Instance[]): SavedRoll | undefined {
+  const { revision, currentAt, instances: count } = facts;
+  const history = historyOf(facts);
+  const settings = settingsOf(facts.settings);
+  if (history === undefined || settings === undefined || count !== instances.length)
+    return undefined;
+  if (!isCount(revision) || !isCount(currentAt)) return undefined;
+  return { history, revision, currentAt, settings, instances };
+}
+
+/** Older files name the cluster alone: none of those had ever been recovered. */
+function historyOf({ clusterId, history }: JsonObject): api.HistoryName | undefined {
+  const cluster = textOf(clusterId);
+  if (history !== undefined || cluster === undefined) return textOf(history);
+  return cluster === '' ? '' : historyToken(firstHistory(asClusterId(cluster)));
+}
+
+/** As a node would hold them, so that what is new in settings is kept here too. */
+function settingsOf(value: unknown): api.ServiceSettingsView | undefined {
+  const { version, revision } = (value ?? {}) as JsonObject;
+  const settings = decodeSettings(Buffer.from(JSON.stringify(value ?? null)));
+  if (settings === undefined || !isCount(version) || !isCount(revision)) return undefined;
+  return { ...settings, version, revision };
+}
+
+/** What the node of an instance would hold, a tab, and what the tree knows of that node: neither has a tab in it. */
+function encodeLine(instance: Instance): string {
+  const { id, sequence, revision, createRevision, ordinal, incarnation, override } = instance;
+  const { suspect, restored } = instance;
+  const known = { id, sequence, revision, createRevision, ordinal, incarnation, override };
+  const data = Buffer.from(encodeInstance(instance)).toString();
+  return `${data}\t${JSON.stringify({ ...known, suspect, restored })}\n`;
+}
+
+function decodeLine(service: string, line: Buffer): Instance | undefined {
+  const tab = line.indexOf(TAB);
+  const known = tab < 0 ? undefined : parseObject(line.subarray(tab + 1));
+  const id = textOf(known?.id);
+  if (known === undefined || id === undefined || nameProblem(id) !== undefined) return undefined;
+  const { sequence, revision, createRevision, ordinal, incarnation } = known;
+  if (!isCount(sequence) || !isCount(revision) || !isCount(createRevision)) return undefined;
+  if (!isCount(ordinal) || !isCount(incarnation)) return undefined;
+  const stat = {
+    ...{ ...statFrom(undefined), sequence, ordinal },
+    modifyRevision: asRevision(revision),
+    createRevision: asRevision(createRevision),
+    incarnation: asRevision(incarnation),
+  };
+  const override = overrideOf(known.override);
+  const node = { path: instancePath(service, id), data: line.subarray(0, tab), stat };
+  const instance = decodeInstance(override === undefined ? node : { ...node, override });
+  if (instance === undefined || known.suspect !== true) return instance;
+  return { ...instance, suspect: true, ...(known.restored === true && { restored: true }) };
+}
+
+function overrideOf(value: unknown): Override | undefined {
+  const { action, who, reason, until, revision } = (value ?? {}) as JsonObject;
+  if (action !== 'drain' && action !== 'deregister') return undefined;
+  if (typeof who !== 'string' || typeof reason !== 'string') return undefined;
+  if (!isCount(until) || !isCount(revision)) return undefined;
+  return { action, who, reason, until, revision: asRevision(revision) };
+}
+
+function isCount(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0;
+}
+
+/** A list as it was last known. */
+export interface SavedRoll extends api.InstanceList {
+  readonly settings: api.ServiceSettingsView;
+  /** When it was last known to be current: milliseconds since 1970, this machine's clock. */
+  readonly currentAt: number;
+}
+
+/** Whose list a file holds. */
+export interface SavedSubject {
+  readonly service: string;
+  readonly filter?: api.InstanceFilter | undefined;
+}
+
+export interface SavedRolls {
+  open(asked: SavedSubject & { readonly take: () => SavedRoll | undefined }): SavedPlace;
+}
+
+/** The place of one view's list. Nothing here throws, rejects or blocks: trouble is logged. */
+export interface SavedPlace {
+  load(): Promise<SavedRoll | undefined>;
+  /** There is something new: it is taken within seconds. */
+  note(): void;
+  /** The view ends: it is taken now, for the last time. */
+  end(): void;
+}

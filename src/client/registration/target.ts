@@ -1,0 +1,190 @@
+/**
+ * What a caller registers, made whole: defaults, and address, port and protocol taken from a server that listens.
+ * The one place for `register`, the integrations and the command line.
+ */
+import cluster from 'node:cluster';
+import { Server as HttpsServer } from 'node:https';
+import { Server as TcpServer } from 'node:net';
+import { hostname } from 'node:os';
+import { Server as TlsServer } from 'node:tls';
+import { chosenIds, wholeSpec } from '../../catalog/spec.js';
+import { isWildcard } from '../../lib/net/address.js';
+import { systemTime } from '../../lib/time/system-clock.js';
+import { isHttpServer } from '../../lifecycle/http-drain.js';
+import { isHttp2 } from '../../lifecycle/server-exit.js';
+import { RollcallError } from '../../model/errors.js';
+import { FIELD_DEFAULTS, type InstanceSpec } from '../../model/instance.js';
+import { underLimit } from '../core/deadline.js';
+import { aborted, closed } from '../core/operation.js';
+import { check, checkOptions } from '../core/validate.js';
+import { planRegister } from '../discovery/catalog.js';
+import type { InstanceTarget, RegisterOptions, RegistrationTarget, ServerLike } from '../types.js';
+import { type Advertised, advertisedPlace } from './address/advertise.js';
+import type { Chosen, Whereabouts } from './address/detect.js';
+import { checkSpec } from './id-claim.js';
+
+/** Until it is chosen. */
+const UNKNOWN = '127.0.0.1';
+
+export interface Target {
+  readonly spec: InstanceSpec;
+  /** Asked for one after the other when others have them; one alone when the caller has named it. */
+  readonly ids: readonly string[];
+  readonly server: ServerLike | undefined;
+  /** Set when the caller did not say where the server is. */
+  readonly chosen: Chosen | undefined;
+  /** What the server listens on, as far as is known. */
+  readonly bound: string | undefined;
+}
+
+export interface TargetTerms {
+  readonly service: string;
+  readonly options: RegisterOptions;
+  readonly whereabouts: Whereabouts;
+  /** Milliseconds since 1970. */
+  readonly registeredAt: number;
+  /** Where this process runs, when it says so. */
+  readonly zone: string | undefined;
+  /** Aborts when the client closes. */
+  readonly over?: AbortSignal | undefined;
+}
+
+export async function resolveTarget(
+  given: RegistrationTarget,
+  terms: TargetTerms,
+): Promise<Target> {
+  const target = typeof given === 'number' ? { port: given } : given;
+  const isPlace = typeof target === 'object' && target !== null;
+  check('target', isPlace, 'a port, { port, … }, or a server that listens or will');
+  if (!isServer(target)) checkOptions('target of register', target);
+  const server = isServer(target) ? target : undefined;
+  const place = isServer(target) ? await listening(target, terms) : target;
+  const own: Said = { ...defined(server === undefined ? target : {}), ...defined(terms.options) };
+  const bound = server === undefined ? own.address || undefined : place.address;
+  const outer = outerPlace(own);
+  const said = { ...own, address: outer?.address ?? own.address };
+  const port = outer?.port ?? place.port;
+  const spec = specOf(said, { port, protocol: protocolOf(server) }, terms);
+  checkSpec(spec);
+  if (isAddress(said.address))
+    return { spec, ids: idsOf(said, spec), server, chosen: undefined, bound };
+  // What makes no sense is refused before the cluster is asked anything.
+  planRegister(spec, { takeover: false, static: false });
+  const { timeoutMs, signal } = terms.options;
+  const chosen = await terms.whereabouts.find(bound, { timeoutMs, signal });
+  const whole = { ...spec, address: chosen.address };
+  return { spec: whole, ids: idsOf(said, whole), server, chosen, bound };
+}
+
+/** The first does not depend on the address, which may not be chosen yet. */
+function idsOf({ id }: Said, place: Pick<InstanceSpec, 'address' | 'port'>): readonly string[] {
+  return id === undefined ? chosenIds(place, { host: hostname(), suffix: workerSuffix() }) : [id];
+}
+
+/** Where callers reach the server, when that is not where it listens. */
+function outerPlace({ advertise }: Said): Advertised | undefined {
+  if (advertise === undefined) return undefined;
+  const place = advertisedPlace(advertise);
+  if (typeof place === 'string') throw new RollcallError('INVALID_ARGUMENT', `advertise ${place}`);
+  return place;
+}
+
+/** By the caller, of the server; the options count more than the target. */
+type Said = Partial<InstanceTarget> & RegisterOptions;
+
+/** "Every address" is none that a caller could use. */
+function isAddress(said: string | undefined): said is string {
+  return said !== undefined && said !== '' && !isWildcard(said);
+}
+
+function specOf(
+  said: Said,
+  { port, protocol }: { readonly port: number; readonly protocol: string },
+  terms: TargetTerms,
+): InstanceSpec {
+  const place = { address: isAddress(said.address) ? said.address : UNKNOWN, port };
+  return wholeSpec({
+    ...said,
+    ...place,
+    service: terms.service,
+    id: idsOf(said, place)[0]!,
+    protocol: said.protocol ?? protocol,
+    zone: said.zone ?? terms.zone,
+    registeredAt: terms.registeredAt,
+  });
+}
+
+function isServer(target: ServerLike | InstanceTarget): target is ServerLike {
+  return 'listening' in target && typeof target.address === 'function';
+}
+
+function defined(fields: object): object {
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
+}
+
+async function listening(
+  server: ServerLike,
+  terms: TargetTerms,
+): Promise<{ address: string; port: number }> {
+  if (!server.listening) await untilListening(server, terms);
+  const place = server.address();
+  if (place === null || typeof place === 'string') {
+    const text = 'the server does not listen on a port: callers cannot reach a unix socket';
+    throw new RollcallError('INVALID_ARGUMENT', text);
+  }
+  return { address: place.address, port: place.port };
+}
+
+/** For as long as the caller says; who says nothing waits until it listens or the client is closed. */
+async function untilListening(server: ServerLike, { options, over }: TargetTerms): Promise<void> {
+  const { timeoutMs, signal } = options;
+  const limits = { time: systemTime, timeoutMs, signal, over };
+  await underLimit(limits, (limit) => listeningWithin(server, limit));
+  if (over?.aborted === true) throw closed();
+  if (signal?.aborted === true) throw aborted(signal);
+  if (server.listening) return;
+  throw new RollcallError('TIMEOUT', `the server did not listen within ${timeoutMs} ms`);
+}
+
+/** Resolves when it listens, or when the limit aborts. */
+function listeningWithin(server: ServerLike, limit: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const stop = (): void => {
+      server.off('listening', done);
+      server.off('error', onError);
+      limit.removeEventListener('abort', done);
+    };
+    const done = (): void => {
+      stop();
+      resolve();
+    };
+    const onError = (cause: unknown): void => {
+      stop();
+      reject(new RollcallError('INVALID_ARGUMENT', 'the server could not listen', { cause }));
+    };
+    server.once('listening', done);
+    server.once('error', onError);
+    limit.addEventListener('abort', done, { once: true });
+  });
+}
+
+/** What a server speaks, as far as its kind tells; it makes the scheme of its URL. */
+function protocolOf(server: ServerLike | undefined): string {
+  const isTls = server instanceof TlsServer || server instanceof HttpsServer;
+  const isHttp = server !== undefined && (isHttpServer(server) || isHttp2(server));
+  if (isHttp) return isTls ? 'https' : 'http';
+  if (isTls) return 'tls';
+  return server instanceof TcpServer ? 'tcp' : FIELD_DEFAULTS.protocol;
+}
+
+/**
+ * What tells this worker from its siblings; empty for a process that has none. Workers of `node:cluster`, and of PM2, which uses
+ * it, share one port: by address and port alone they would take each other for an earlier start of themselves.
+ */
+function workerSuffix(): string {
+  if (!cluster.isWorker) return '';
+  const { exec_mode: mode, pm_id: id } = process.env;
+  // PM2 gives a worker that takes the place of another the same number: it keeps its place on the roll.
+  const isNumbered = mode === 'cluster_mode' && id !== undefined && /^\d+$/.test(id);
+  return `-${isNumbered ? id : cluster.worker!.id}`;
+}

@@ -1,0 +1,181 @@
+/**
+ * Runs, and the configurations inside some of them, as bytes. A run's entry bytes come last, so that a
+ * writer may put `encodeRunHeader` and the run's own buffer on disk or wire as two parts, uncopied. Decoding
+ * checks every invariant of `Run`; a decoded run's bytes are a view on the input.
+ */
+import { assert } from '../lib/assert.js';
+import { MEMBERSHIP_AUDIT_ACTIONS } from '../model/audit-records.js';
+import { KNOWN_VERSION, VERSION_MAX } from '../model/cluster-version.js';
+import { asIndex, asMemberId, asTerm } from '../model/ids.js';
+import type {
+  Configuration,
+  ConfiguredMember,
+  EntryBatch,
+  MembershipAct,
+  Run,
+  RunKind,
+  SnapshotMeta,
+} from '../model/raft-log.js';
+import { type ByteReader, ByteWriter, decodeWith, tryRead } from './byte-buffer.js';
+import { COUNT, oneOf, text } from './fields.js';
+import { layout, listOf, maybe } from './struct.js';
+
+const KINDS: readonly RunKind[] = ['command', 'noop', 'configuration'];
+
+/** Far above any cluster that makes sense; keeps a hostile configuration small. */
+const MEMBERS_MAX = 1024;
+/** A DNS name has at most 253 bytes; member ids and names are shorter. */
+const MEMBER_TEXT_BYTES_MAX = 512;
+const TEXT = text(MEMBER_TEXT_BYTES_MAX);
+const MEMBER = layout<ConfiguredMember>({ id: TEXT, name: TEXT, peerAddress: TEXT });
+const MEMBERS = listOf(MEMBER);
+const ACT = maybe(
+  layout<MembershipAct>({
+    action: oneOf(...MEMBERSHIP_AUDIT_ACTIONS),
+    subject: TEXT,
+    who: text(),
+    why: text(),
+  }),
+);
+
+export function encodeRun(run: Run, writer: ByteWriter): void {
+  encodeRunHeader(run, writer);
+  writer.raw(run.bytes);
+}
+
+/** Everything but the entry bytes, which must follow at once. */
+export function encodeRunHeader(run: Run, writer: ByteWriter): void {
+  writer.u8(KINDS.indexOf(run.kind));
+  writer.varint(run.term);
+  writer.varint(run.first);
+  writer.varint(run.time);
+  writer.varint(run.count);
+  writeLengths(run, writer);
+}
+
+/** Of the entries. */
+export function writeLengths({ count, offsets }: EntryBatch, writer: ByteWriter): void {
+  for (let i = 0; i < count; i++) writer.varint(offsets[i + 1]! - offsets[i]!);
+}
+
+/** `undefined` when the bytes at the reader are not a run. Other bytes may follow. */
+export function decodeRun(reader: ByteReader): Run | undefined {
+  return tryRead(reader, readRun);
+}
+
+export function readRun(reader: ByteReader): Run {
+  const kind = KINDS[reader.u8()] ?? reader.fail('unknown kind of run');
+  const term = asTerm(reader.varint());
+  const first = asIndex(reader.varint());
+  const time = reader.varint();
+  const count = reader.count();
+  if (term === 0 || first === 0 || count === 0) reader.fail('run without term, index or entry');
+  if (!Number.isSafeInteger(first + count)) reader.fail('run past the last index');
+  const offsets = readOffsets(reader, count);
+  const run = { kind, term, first, time, count, offsets, bytes: reader.raw(offsets[count]!) };
+  checkKind(run, reader);
+  return run;
+}
+
+export function readOffsets(reader: ByteReader, count: number): Uint32Array {
+  const offsets = new Uint32Array(count + 1);
+  let end = 0;
+  for (let i = 1; i <= count; i++) {
+    end += reader.varint();
+    if (end > reader.remaining) reader.fail('run is cut short');
+    offsets[i] = end;
+  }
+  return offsets;
+}
+
+function checkKind(run: Run, reader: ByteReader): void {
+  if (run.kind === 'command') return;
+  if (run.count !== 1) reader.fail('no-ops and configurations stand alone');
+  if (run.kind === 'noop' && run.bytes.length > 0) reader.fail('no-op with a payload');
+  if (run.kind === 'configuration' && decodeConfiguration(run.bytes) === undefined) {
+    reader.fail('configuration run without a configuration');
+  }
+}
+
+/** The payload of a configuration entry. */
+export function encodeConfiguration(configuration: Configuration): Uint8Array {
+  const writer = new ByteWriter();
+  writeConfiguration(configuration, writer);
+  return writer.finish();
+}
+
+export function decodeConfiguration(bytes: Uint8Array): Configuration | undefined {
+  return decodeWith(bytes, readConfiguration);
+}
+
+function writeConfiguration(configuration: Configuration, writer: ByteWriter): void {
+  const { unread } = configuration;
+  if (unread !== undefined) {
+    writer.varint(MEMBERS_MAX + unread.version);
+    writer.block(unread.bytes);
+    return;
+  }
+  const { voters, learners, removed = [], barred = [], target = 0, act } = configuration;
+  writeMembers(voters, writer);
+  writeMembers(learners, writer);
+  writer.texts(removed);
+  writer.texts(barred);
+  writer.varint(target);
+  ACT.write(writer, act);
+}
+
+/**
+ * Refuses an id that stands twice: a member is a voter or a learner, once. Later layouts begin with a number above
+ * any count of members, which says the cluster version that came with them, and are one block.
+ */
+function readConfiguration(reader: ByteReader): Configuration {
+  const voterCount = reader.varint();
+  if (voterCount > MEMBERS_MAX) return readUnread(voterCount - MEMBERS_MAX, reader);
+  const voters = readMembers(voterCount, reader);
+  const learners = readMembers(reader.varint(), reader);
+  const ids = [...voters, ...learners].map(({ id }) => id);
+  if (new Set(ids).size !== ids.length) reader.fail('member named twice');
+  const removed = reader.texts(MEMBER_TEXT_BYTES_MAX).map(asMemberId);
+  const barred = reader.texts(MEMBER_TEXT_BYTES_MAX);
+  const target = reader.varint();
+  const act = ACT.read(reader);
+  return {
+    ...{ voters, learners },
+    ...(removed.length > 0 && { removed }),
+    ...(barred.length > 0 && { barred }),
+    ...(target > 0 && { target }),
+    ...(act && { act }),
+  };
+}
+
+function writeMembers(members: readonly ConfiguredMember[], writer: ByteWriter): void {
+  assert(members.length <= MEMBERS_MAX, 'too many members');
+  MEMBERS.write(writer, members);
+}
+
+function readUnread(version: number, reader: ByteReader): Configuration {
+  if (version <= KNOWN_VERSION || version > VERSION_MAX) reader.fail('too many members');
+  return { voters: [], learners: [], unread: { version, bytes: reader.block().slice() } };
+}
+
+function readMembers(count: number, reader: ByteReader): ConfiguredMember[] {
+  if (count > MEMBERS_MAX) reader.fail('too many members');
+  return Array.from({ length: count }, () => MEMBER.read(reader));
+}
+
+export const SNAPSHOT = layout<SnapshotMeta>({
+  index: COUNT,
+  term: COUNT,
+  configuration: {
+    write: (writer, configuration) => writeConfiguration(configuration, writer),
+    read: readConfiguration,
+  },
+});
+
+export function writeSnapshotMeta(meta: SnapshotMeta, writer: ByteWriter): void {
+  SNAPSHOT.write(writer, meta);
+}
+
+export function readSnapshotMeta(reader: ByteReader): SnapshotMeta {
+  return SNAPSHOT.read(reader);
+}

@@ -1,0 +1,37 @@
+/** Formats the health of a service, for the CLI and the UI alike. */
+import type { ServiceSummary } from '../client/index.js';
+import type { HealthReason } from '../model/service-health.js';
+import { describeStates } from './expected-instances.js';
+
+type Summary = Omit<ServiceSummary, 'service' | 'instances' | 'missing' | 'since'>;
+
+const REASONS: Readonly<Record<HealthReason, (summary: Summary) => string>> = {
+  none_up: () => 'no instance is UP',
+  only_suspects: () => 'only suspects are served',
+  not_ready: () => 'all instances are starting or draining',
+  empty: () => 'the last instance has left',
+  most_missing: () => 'fewer than half of the instances are UP',
+  calls_failing: ({ failedShare }) => `${Math.round(100 * failedShare)} % of the calls fail`,
+  suspects: () => 'suspects are served',
+  below_expected: () => 'fewer instances are UP than expected',
+  instances_lost: () => 'instances timed out or disconnected',
+  instances_down: () => 'some instances are DOWN',
+  idle: () => 'scaled to zero',
+  ok: () => '',
+};
+
+/** "30 % of the calls fail". Empty for a healthy service that has instances. */
+export function describeHealthReason(summary: Summary): string {
+  return REASONS[summary.reason](summary);
+}
+
+/** "degraded, 30 % of the calls fail" */
+export function describeHealth(summary: Summary): string {
+  const reason = describeHealthReason(summary);
+  return reason === '' ? summary.health : `${summary.health}, ${reason}`;
+}
+
+/** "web is degraded, 30 % of the calls fail (3 UP)" */
+export function describeServiceHealth(service: string, summary: Summary): string {
+  return `${service} is ${describeHealth(summary)} (${describeStates(summary)})`;
+}

@@ -1,0 +1,36 @@
+/** The warning about expiring tokens, shared by `status`, `doctor` and the web UI. */
+import type { MemberStatusView } from '../client/index.js';
+import type { Trouble } from './member-health.js';
+import { count, describeDuration } from './units.js';
+
+type TokenStatus = Pick<MemberStatusView, 'expiringTokens' | 'expiringTokenCount' | 'time'>;
+
+const NAMES_SHOWN_MAX = 3;
+
+/** Returns undefined if the member reports no token to this client. */
+export function tokenWarning(status: TokenStatus): Trouble | undefined {
+  const { expiringTokens, expiringTokenCount, time } = status;
+  const shown = expiringTokens.slice(0, NAMES_SHOWN_MAX);
+  const [first] = shown;
+  if (first === undefined) return undefined;
+  const parts = shown.map(({ name, endsAt }) => `token ${name} ${describeExpiry(endsAt - time)}`);
+  const others = expiringTokenCount - shown.length;
+  if (others > 0) parts.push(`and ${count(others, 'other')}`);
+  const remedy =
+    `rotate with \`${rotateCommand(first.name)}\` and give the new token to its clients, ` +
+    'or revoke a token that is no longer needed';
+  return { what: parts.join(', '), remedy };
+}
+
+function describeExpiry(leftMs: number): string {
+  return leftMs > 0
+    ? `expires in ${describeDuration(leftMs)}`
+    : `expired ${describeDuration(-leftMs)} ago`;
+}
+
+/** `name` is "NAMESPACE/NAME" for a token of another namespace than the default. */
+function rotateCommand(name: string): string {
+  const slash = name.indexOf('/');
+  const namespace = slash < 0 ? '' : ` --namespace ${name.slice(0, slash)}`;
+  return `rollcall${namespace} access token create ${name.slice(slash + 1)} --replace`;
+}

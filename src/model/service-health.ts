@@ -1,0 +1,56 @@
+/** The health of a service, as `catalog/service-health.ts` evaluates it for the UI, the CLI and metrics. */
+
+export type HealthStatus = 'healthy' | 'degraded' | 'down';
+
+/** The status that each reason implies, the most severe reason first. */
+export const HEALTH_REASONS = {
+  /** No instance is UP, although some are expected, are DOWN or were lost recently. */
+  none_up: 'down',
+  /** No instance is UP, and callers are served suspects. */
+  only_suspects: 'down',
+  /** Every instance is STARTING or DRAINING. */
+  not_ready: 'down',
+  /** No instance is registered: the last one deregistered recently, or was lost a while ago. */
+  empty: 'down',
+  /** Fewer than half of the instances are UP. */
+  most_missing: 'degraded',
+  /** Callers report that too many calls fail. */
+  calls_failing: 'degraded',
+  /** Suspects are served beside healthy instances. */
+  suspects: 'degraded',
+  /** Fewer instances are UP than the service's settings expect. */
+  below_expected: 'degraded',
+  /** Instances timed out or disconnected recently, and have not been replaced. */
+  instances_lost: 'degraded',
+  /** Some instances are DOWN. */
+  instances_down: 'degraded',
+  /** The service was scaled to zero, or has only settings. */
+  idle: 'healthy',
+  ok: 'healthy',
+} as const satisfies Record<string, HealthStatus>;
+
+export type HealthReason = keyof typeof HEALTH_REASONS;
+
+export interface ServiceHealth {
+  readonly health: HealthStatus;
+  readonly reason: HealthReason;
+  /** Instances that were lost recently and not replaced. 0 if the service has an expected count. */
+  readonly lost: number;
+  /** The share of recent calls that failed, from 0 to 1. 0 if no caller reports. */
+  readonly failedShare: number;
+}
+
+/** Orders services by the severity of their health, the worst first. */
+export function compareHealth(
+  a: Pick<ServiceHealth, 'reason'>,
+  b: Pick<ServiceHealth, 'reason'>,
+): number {
+  return rankOf(a.reason) - rankOf(b.reason);
+}
+
+const REASONS = Object.keys(HEALTH_REASONS);
+
+/** Healthy services rank equally, whether they are idle or not. */
+function rankOf(reason: HealthReason): number {
+  return HEALTH_REASONS[reason] === 'healthy' ? REASONS.length : REASONS.indexOf(reason);
+}

@@ -1,0 +1,311 @@
+/**
+ * What programs ask of the agent on their machine: to register, to say that they live, to leave. Here any member is that agent, and
+ * whoever calls from an address is of that machine.
+ */
+
+import { shownBy } from '../../admission/fair-share.js';
+import { CATALOG } from '../../api/catalog.js';
+import { instanceSpec, placeOf } from '../../api/registration.js';
+import { TREE } from '../../api/tree.js';
+import { isSaidBy, type KeptCaller } from '../../api/ttl-registration.js';
+import type { RollWhole } from '../../catalog/catalog-reader.js';
+import { decodeSpec, instancePath, servicePath } from '../../codec/instance.js';
+import type { Messages } from '../../gen/index.js';
+import { groupBy, madeOnce } from '../../lib/collections/group-by.js';
+import { MEMBER_ITSELF } from '../../model/access.js';
+import { invalid, isRollcallError, RollcallError } from '../../model/errors.js';
+import { type Instance, statedOf } from '../../model/instance.js';
+import { CONSUL_REGISTERED_MAX } from '../../model/limits.js';
+import { fullPath, namespaceOf, rootFor } from '../../model/namespace.js';
+import { ROOT } from '../../model/path.js';
+import { stateNumber } from '../../rpc/convert.js';
+import { fromJson } from '../../rpc/json.js';
+import type { Answer, Asked, Backing, GuestRoute } from '../http-common/compat-api.js';
+import { json } from './catalog.js';
+import type { Reach } from './check-allowlist.js';
+import { ownCheckOf, serviceOf } from './entries.js';
+import { delegatedChecks, OWN_TAG, ownOf, registeredWeight, rollId, withOwn } from './metadata.js';
+import { partyOf } from './query-options.js';
+import { bodyOf, isPassing, type Registration, registrationIn, textIn } from './registration.js';
+
+const DONE: Answer = {};
+
+/** A static registration that may set this adapter's reserved tag. */
+const REGISTER: typeof CATALOG.Register = {
+  ...CATALOG.Register,
+  ask: (message, frame, caller) =>
+    CATALOG.Register.ask(message, frame, { ...caller, ownTag: OWN_TAG }),
+};
+
+/**
+ * What was registered at this member with a check, by who and where it is: a service that was silent for too long has left the roll, and
+ * says only that it lives when it comes back. The oldest go first.
+ */
+const registeredAt = madeOnce((_: Backing) => new Map<string, Messages['KeepRequest']>());
+
+function keyOf(asked: Asked, id: string): string {
+  const { identities, namespace } = partyOf(asked);
+  return JSON.stringify([namespace, shownBy(identities), id]);
+}
+
+function remember(asked: Asked, backing: Backing, message: Messages['KeepRequest']): void {
+  const known = registeredAt(backing);
+  const key = keyOf(asked, message.id);
+  known.delete(key);
+  known.set(key, message);
+  const [oldest] = known.keys();
+  if (known.size > CONSUL_REGISTERED_MAX) known.delete(oldest!);
+}
+
+function callerOf(asked: Asked): KeptCaller {
+  return { party: partyOf(asked), address: asked.address, timeoutMs: 0, ownTag: OWN_TAG };
+}
+
+async function keep(
+  asked: Asked,
+  { kept }: Backing,
+  message: Messages['KeepRequest'],
+): Promise<void> {
+  await kept.keep(message, { ...callerOf(asked), checks: delegatedChecks(ownOf(message)!) });
+}
+
+async function register(asked: Asked, backing: Backing, reach: Reach): Promise<Answer> {
+  const party = partyOf(asked);
+  const { ttlMs, ...first } = registrationIn(bodyOf(await asked.text()), asked.address, reach);
+  // A token may belong to a namespace, too.
+  if (ownOf(first)!.probes !== undefined && rootFor(party) !== ROOT)
+    throw invalid('members make checks in the default namespace only: use a TTL check');
+  const said = again(first, await ownById(asked, backing, first.id));
+  const address = said.address || placeOf(asked.address, backing.service);
+  const stated = { ...said, address, state: stateNumber(said.state), takeover: true };
+  if (ttlMs === undefined) await registerForGood(stated, asked, backing);
+  else {
+    const message = fromJson('KeepRequest', { ...stated, ttlMs, label: 'consul' });
+    await keep(asked, backing, message);
+    remember(asked, backing, message);
+  }
+  return DONE;
+}
+
+/** Who registers again stays as well as he was, and in maintenance, whatever he says: so it is in Consul. */
+function again(
+  said: Omit<Registration, 'ttlMs'>,
+  before: Instance | undefined,
+): Omit<Registration, 'ttlMs'> {
+  const own = before && ownOf(before);
+  if (own === undefined || before!.service !== said.service) return said;
+  const { maintenance } = own;
+  const isChecked = own.ttlMs !== undefined && ownOf(said)!.ttlMs !== undefined;
+  const isDown = maintenance !== undefined || (isChecked && before!.state === 'DOWN');
+  const state = isDown ? 'DOWN' : isChecked ? 'UP' : said.state;
+  const passing = ownOf(said)!.passing?.map((_, i) => own.passing?.[i] ?? state === 'UP');
+  return { ...withOwn(said, { maintenance, passing }), state };
+}
+
+/** Programs that register others say the same again and again: what changes nothing must wake nobody. */
+async function registerForGood(
+  stated: object,
+  asked: Asked,
+  { run, time }: Backing,
+): Promise<void> {
+  const registeredAt = time.wallMs();
+  const message = fromJson('RegisterRequest', { ...stated, registeredAt, static: true });
+  const spec = instanceSpec(message, { address: asked.address, registeredAt, ownTag: OWN_TAG });
+  if (spec instanceof RollcallError) throw spec;
+  const path = instancePath(spec.service, spec.id);
+  const party = partyOf(asked);
+  const { node } = await run(TREE.Get, fromJson('GetRequest', { path }), party).catch((error) => {
+    // He may register without the right to read.
+    if (isRollcallError(error, 'DENIED')) return { node: undefined };
+    throw error;
+  });
+  const held = node && decodeSpec(spec.service, spec.id, node.data!);
+  const isStatic = Number(node?.stat?.owner ?? 0) === 0;
+  if (held !== undefined && isStatic && isSaidBy(spec, { instance: held, data: node!.data! }))
+    return;
+  await run(REGISTER, message, party);
+}
+
+/** Instances by where they registered from: who says that he lives names no service. */
+const byMachine = madeOnce((services: RollWhole['services']) =>
+  groupBy([...services.values()].flat(), (instance) => ownOf(instance)?.from),
+);
+
+/** Any of these on its service lets a client find an instance that registered from its address. */
+const AGENT_VERBS = ['register', 'read', 'operate'] as const;
+
+/**
+ * The instances that registered from the client's address. The member reads them itself, because
+ * the client may have only `register`. Services on which it has no permission appear to be absent.
+ */
+async function ownInstances(asked: Asked, backing: Backing): Promise<readonly Instance[]> {
+  const party = partyOf(asked);
+  const root = rootFor(party);
+  const { services } = await backing.rolls.readAll({
+    identities: [MEMBER_ITSELF],
+    // A token can belong to a namespace that the request does not name.
+    namespace: namespaceOf(root),
+  });
+  return (byMachine(services).get(asked.address) ?? []).filter(({ service }) => {
+    const path = fullPath(root, servicePath(service));
+    return AGENT_VERBS.some((verb) => backing.service.access.allows(party.identities, verb, path));
+  });
+}
+
+/** Like `ownInstances`, without those that the access list of a node hides from the client. */
+async function listedInstances(asked: Asked, backing: Backing): Promise<readonly Instance[]> {
+  const root = rootFor(partyOf(asked));
+  return (await ownInstances(asked, backing)).filter(({ service, id }) =>
+    backing.service.access.isShown(asked.identities, fullPath(root, instancePath(service, id))),
+  );
+}
+
+/** `id`: that of the roll. */
+async function ownById(asked: Asked, backing: Backing, id: string): Promise<Instance | undefined> {
+  return (await ownInstances(asked, backing)).find((instance) => instance.id === id);
+}
+
+async function deregister(asked: Asked, backing: Backing): Promise<Answer> {
+  const id = rollId(asked.names.id!, asked.address);
+  registeredAt(backing).delete(keyOf(asked, id));
+  const instance = await ownById(asked, backing, id);
+  if (instance === undefined) return DONE;
+  const { service } = instance;
+  const party = partyOf(asked);
+  if (ownOf(instance)!.ttlMs !== undefined) await backing.kept.leave(instance, callerOf(asked));
+  else await backing.run(CATALOG.Deregister, fromJson('DeregisterRequest', { service, id }), party);
+  return DONE;
+}
+
+/** "service:web-1", and "service:web-1:2" where a service has several. */
+const CHECK_ID = /^service:(.+?)(?::(\d+))?$/;
+
+/** What he may mean by that, the likeliest first: an id may end in a number, too. */
+function idsIn(checkId: string, address: string): string[] {
+  const [, short = checkId] = CHECK_ID.exec(checkId) ?? [];
+  return [checkId.replace(/^service:/, ''), short].map((id) => rollId(id, address));
+}
+
+async function checked(asked: Asked, backing: Backing, isAlive: boolean): Promise<Answer> {
+  const checkId = asked.names.id!;
+  const ids = idsIn(checkId, asked.address);
+  const reportFor = ({ id }: { readonly id: string }): Report => {
+    const check = id === ids[0] ? undefined : Number(CHECK_ID.exec(checkId)?.[2]);
+    return { check, isAlive };
+  };
+  const own = await ownInstances(asked, backing);
+  const instance = own.find(({ id }) => ids.includes(id));
+  if (instance && (await isRenewed(asked, backing, { instance, report: reportFor(instance) })))
+    return DONE;
+  const known = ids.map((id) => registeredAt(backing).get(keyOf(asked, id))).find(Boolean);
+  // A report restores an expired registration, but never displaces a successor.
+  const hasSuccessor = instance !== undefined && instance.suspect !== true;
+  // Programs that hear this register again.
+  if (known === undefined || hasSuccessor)
+    throw new RollcallError(
+      'NO_INSTANCE',
+      `Unknown check "${checkId}": register its service again`,
+    );
+  // All of its checks have expired.
+  const expired = withOwn(known, { passing: ownOf(known)!.passing?.map(() => false) });
+  const { reported, isHealthy } = withReport(expired, reportFor(known));
+  const state = stateNumber(isHealthy ? 'UP' : 'DOWN');
+  await keep(asked, backing, { ...reported, state, takeover: false });
+  return DONE;
+}
+
+interface Report {
+  /** The number of a TTL check, from 1. Undefined: the report is for all checks of the service. */
+  readonly check: number | undefined;
+  readonly isAlive: boolean;
+}
+
+/** Records the result of a TTL check. A service passes only while all of its checks do. */
+function withReport<Service extends Pick<Instance, 'tags'>>(
+  service: Service,
+  { check, isAlive }: Report,
+): { readonly reported: Service; readonly isHealthy: boolean } {
+  const before = ownOf(service)?.passing;
+  if (before === undefined) return { reported: service, isHealthy: isAlive };
+  const passing = before.map((was, i) => (check === undefined || check === i + 1 ? isAlive : was));
+  return { reported: withOwn(service, { passing }), isHealthy: passing.every(Boolean) };
+}
+
+/** False: its session is over. */
+async function isRenewed(
+  asked: Asked,
+  { kept }: Backing,
+  { instance, report }: { readonly instance: Instance; readonly report: Report },
+): Promise<boolean> {
+  const isInService = ownOf(instance)!.maintenance === undefined;
+  try {
+    await kept.renew(instance, callerOf(asked), (held) => {
+      const { reported, isHealthy } = withReport(held, report);
+      return { ...reported, state: isHealthy && isInService ? 'UP' : 'DOWN' };
+    });
+    return true;
+  } catch (error) {
+    if (isRollcallError(error, 'NO_NODE')) return false;
+    throw error;
+  }
+}
+
+async function update(asked: Asked, backing: Backing): Promise<Answer> {
+  const said = bodyOf(await asked.text());
+  return checked(asked, backing, isPassing(textIn(said, 'Status') || 'passing'));
+}
+
+async function maintain(asked: Asked, backing: Backing, instance: Instance): Promise<void> {
+  const isOn = asked.query.get('enable') === 'true';
+  const maintenance = isOn ? (asked.query.get('reason') ?? '') : undefined;
+  const state = isOn || ownOf(instance)!.passing?.includes(false) ? 'DOWN' : 'UP';
+  const alter = (held: Instance) => ({ ...withOwn(held, { maintenance }), state }) as const;
+  if (ownOf(instance)!.ttlMs !== undefined)
+    return void (await backing.kept.renew(instance, callerOf(asked), alter));
+  const { service, id, port } = instance;
+  const stated = { ...statedOf(alter(instance)), service, id, port };
+  await registerForGood({ ...stated, state: stateNumber(state) }, asked, backing);
+}
+
+async function maintainOne(asked: Asked, backing: Backing): Promise<Answer> {
+  const instance = await ownById(asked, backing, rollId(asked.names.id!, asked.address));
+  if (instance === undefined)
+    throw new RollcallError('NO_NODE', `Unknown service "${asked.names.id}"`);
+  await maintain(asked, backing, instance);
+  return DONE;
+}
+
+async function maintainAll(asked: Asked, backing: Backing): Promise<Answer> {
+  for (const instance of await ownInstances(asked, backing))
+    await maintain(asked, backing, instance);
+  return DONE;
+}
+
+async function services(asked: Asked, backing: Backing): Promise<Answer> {
+  const instances = await listedInstances(asked, backing);
+  const own = instances.map((instance) => serviceOf(instance, registeredWeight(instance)));
+  return json(Object.fromEntries(own.map((service) => [service.ID, service])));
+}
+
+async function checks(asked: Asked, backing: Backing): Promise<Answer> {
+  const own = (await listedInstances(asked, backing)).map(ownCheckOf);
+  return json(Object.fromEntries(own.map((check) => [check.CheckID, check])));
+}
+
+/** `reach`: where members may look after services. */
+export const agentRoutes = (reach: Reach): readonly GuestRoute[] => [
+  { verb: 'GET', path: '/v1/agent/services', answer: services },
+  { verb: 'GET', path: '/v1/agent/checks', answer: checks },
+  {
+    verb: 'PUT',
+    path: '/v1/agent/service/register',
+    answer: (...asked) => register(...asked, reach),
+  },
+  { verb: 'PUT', path: '/v1/agent/service/deregister/:id', answer: deregister },
+  { verb: 'PUT', path: '/v1/agent/service/maintenance/:id', answer: maintainOne },
+  { verb: 'PUT', path: '/v1/agent/maintenance', answer: maintainAll },
+  { verb: 'PUT', path: '/v1/agent/check/pass/:id', answer: (...asked) => checked(...asked, true) },
+  { verb: 'PUT', path: '/v1/agent/check/warn/:id', answer: (...asked) => checked(...asked, true) },
+  { verb: 'PUT', path: '/v1/agent/check/fail/:id', answer: (...asked) => checked(...asked, false) },
+  { verb: 'PUT', path: '/v1/agent/check/update/:id', answer: update },
+];

@@ -1,0 +1,194 @@
+/** A registration as Consul's clients write it: names of fields in any case, null for what is not said, and fields that nobody here knows. */
+import { reservedNameProblem } from '../../catalog/reserved-tags.js';
+import { parseDuration } from '../../lib/duration.js';
+import { invalid } from '../../model/errors.js';
+import {
+  CONSUL_CHECK_EVERY_MS_MAX,
+  CONSUL_CHECK_EVERY_MS_MIN,
+  CONSUL_CHECK_WITHIN_MS_MAX,
+  CONSUL_EXAMINED_TTL_MS_MIN,
+  CONSUL_PROBES_MAX,
+} from '../../model/limits.js';
+import { placeProblem, type Reach } from './check-allowlist.js';
+import { type Own, type Probe, rollId, rollTags, tagName, weightFrom } from './metadata.js';
+
+type Said = ReadonlyMap<string, unknown>;
+
+/** By their names in small letters. */
+function fieldsOf(value: unknown, what: string): Said {
+  if (typeof value !== 'object' || value === null || Array.isArray(value))
+    throw invalid(`${what} must be a JSON object`);
+  return new Map(Object.entries(value).map(([name, said]) => [name.toLowerCase(), said]));
+}
+
+export function bodyOf(text: string): Said {
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch {
+    // Said below: what the parser says names characters of the text.
+  }
+  return fieldsOf(value, 'the body');
+}
+
+export function textIn(said: Said, name: string): string {
+  const value = said.get(name.toLowerCase()) ?? '';
+  if (typeof value === 'string') return value;
+  throw invalid(`${name} must be a text`);
+}
+
+function listIn(said: Said, name: string): readonly unknown[] {
+  const value = said.get(name.toLowerCase()) ?? [];
+  if (Array.isArray(value)) return value;
+  throw invalid(`${name} must be a list`);
+}
+
+/** Where none is said, as in Consul. */
+const CHECK_EVERY_MS = 10_000;
+/** Whoever wants less gets this in Consul, too. */
+const GONE_AFTER_MS_MIN = 60_000;
+/** So that two in a row may fail. */
+const LOOKS_PER_TTL = 3;
+const CHECKS_OF_AGENTS = ['GRPC', 'UDP', 'Args', 'Script', 'DockerContainerID'];
+
+export interface Registration {
+  readonly service: string;
+  readonly id: string;
+  /** Empty: it is where the request comes from. */
+  readonly address: string;
+  readonly port: number;
+  readonly zone: string;
+  readonly weight?: number;
+  readonly tags: Readonly<Record<string, string>>;
+  readonly state: 'UP' | 'DOWN';
+  /** Left out: it stays until somebody takes it off. */
+  readonly ttlMs?: number;
+}
+
+/** `from`: the source address of the request. `reach`: where members may run checks. */
+export function registrationIn(said: Said, from: string, reach: Reach): Registration {
+  const name = textIn(said, 'Name');
+  const id = textIn(said, 'ID') || name;
+  const port = Number(said.get('port') ?? 0);
+  if (port === 0) throw invalid('Port must be said: callers here are told where to call');
+  const tags = listIn(said, 'Tags').map(String);
+  const meta = metaIn(said);
+  const problem = reservedNameProblem([...tags.map(tagName), ...Object.keys(meta)]);
+  if (problem !== undefined) throw invalid(problem);
+  const checks = checksIn(said, reach);
+  const { weight } = weightIn(said);
+  const { isPassing = true, ...kept }: Partial<Checks> = checks ?? {};
+  const own: Own = { id, from, tags, meta: Object.keys(meta), ...kept };
+  return {
+    ...{ service: name, id: rollId(id, from), port, zone: meta.zone ?? '' },
+    address: textIn(said, 'Address'),
+    tags: rollTags(own, meta),
+    state: isPassing ? 'UP' : 'DOWN',
+    ...(kept.ttlMs !== undefined && { ttlMs: kept.ttlMs }),
+    ...(weight !== undefined && { weight }),
+  };
+}
+
+function metaIn(said: Said): Record<string, string> {
+  const meta = Object.entries((said.get('meta') ?? {}) as object);
+  return Object.fromEntries(meta.map(([name, value]) => [name, String(value)]));
+}
+
+function weightIn(said: Said): { readonly weight?: number } {
+  const weights = said.get('weights');
+  if (weights === undefined || weights === null) return {};
+  return { weight: weightFrom(Number(fieldsOf(weights, 'Weights').get('passing') ?? 1)) };
+}
+
+interface Check {
+  /** Left out: members look after it. */
+  readonly ttlMs?: number;
+  readonly probe?: Probe;
+  readonly goneAfterMs?: number;
+  readonly isPassing: boolean;
+}
+
+type Checks = Pick<Own, 'ttlMs' | 'passing' | 'probes' | 'goneAfterMs'> & {
+  readonly isPassing: boolean;
+};
+
+/** The strictest, where there are several: whoever misses one of them is critical in Consul. */
+function checksIn(said: Said, reach: Reach): Checks | undefined {
+  const one = said.get('check');
+  const all = [...(one === undefined || one === null ? [] : [one]), ...listIn(said, 'Checks')];
+  const checks = all.map((each) => checkFrom(fieldsOf(each, 'a check'), reach));
+  if (checks.length === 0) return undefined;
+  const isPassing = checks.every((check) => check.isPassing);
+  const probes = checks.flatMap(({ probe }) => probe ?? []);
+  const ttls = checks.flatMap(({ ttlMs }) => ttlMs ?? []);
+  if (probes.length === 0) {
+    const passing = checks.map((check) => check.isPassing);
+    return { ttlMs: Math.min(...ttls), isPassing, ...(passing.length > 1 && { passing }) };
+  }
+  if (ttls.length > 0) throw invalid('a service has either TTL checks or others, not both');
+  if (probes.length > CONSUL_PROBES_MAX)
+    throw invalid(`a service has at most ${CONSUL_PROBES_MAX} checks that members make`);
+  const longestMs = Math.max(...probes.map(({ everyMs }) => everyMs));
+  const ttlMs = Math.max(CONSUL_EXAMINED_TTL_MS_MIN, LOOKS_PER_TTL * longestMs);
+  const [goneAfterMs] = checks.flatMap((check) => check.goneAfterMs ?? []).sort((a, b) => a - b);
+  return { ttlMs, probes, isPassing, ...(goneAfterMs !== undefined && { goneAfterMs }) };
+}
+
+function checkFrom(check: Said, reach: Reach): Check {
+  for (const name of CHECKS_OF_AGENTS)
+    if (check.get(name.toLowerCase()))
+      throw invalid(
+        `a check by ${name} would be made by an agent beside the service, and there is none here: ` +
+          'use a TTL check, and let the service say that it passes',
+      );
+  const status = isPassing(textIn(check, 'Status') || 'critical');
+  if (textIn(check, 'HTTP') || textIn(check, 'TCP')) return probeFrom(check, status, reach);
+  const ttl = textIn(check, 'TTL');
+  const ttlMs = parseDuration(ttl);
+  if (ttlMs === undefined || ttlMs === 0) throw invalid(`TTL must be a duration, not "${ttl}"`);
+  return { ttlMs, isPassing: status };
+}
+
+function probeFrom(check: Said, isPassing: boolean, reach: Reach): Check {
+  const [http, tcp] = [textIn(check, 'HTTP'), textIn(check, 'TCP')];
+  if (reach.isNowhere)
+    throw invalid(
+      'members make no HTTP or TCP checks until an operator names the networks where they may: ' +
+        'start them with --consul-checks 10.0.0.0/8, or use a TTL check, and let the service say that it passes',
+    );
+  const place = http ? { http } : { tcp };
+  const problem = placeProblem(place, reach);
+  if (problem !== undefined) throw invalid(problem);
+  const method = textIn(check, 'Method').toUpperCase();
+  const headers = check.get('header');
+  const hasMore = Object.keys((headers ?? {}) as object).length > 0 || textIn(check, 'Body') !== '';
+  if ((method !== '' && method !== 'GET') || hasMore)
+    throw invalid('members check by a plain GET: leave out Method, Header and Body');
+  const everyMs = durationIn(check, 'Interval', CHECK_EVERY_MS);
+  const goneAfterMs = durationIn(check, 'DeregisterCriticalServiceAfter', 0);
+  return {
+    probe: {
+      ...place,
+      everyMs: Math.min(Math.max(everyMs, CONSUL_CHECK_EVERY_MS_MIN), CONSUL_CHECK_EVERY_MS_MAX),
+      withinMs: Math.min(
+        durationIn(check, 'Timeout', Number.POSITIVE_INFINITY),
+        CONSUL_CHECK_WITHIN_MS_MAX,
+      ),
+      ...(check.get('tlsskipverify') === true && { isTrusting: true }),
+    },
+    ...(goneAfterMs > 0 && { goneAfterMs: Math.max(goneAfterMs, GONE_AFTER_MS_MIN) }),
+    isPassing,
+  };
+}
+
+function durationIn(check: Said, name: string, usualMs: number): number {
+  const text = textIn(check, name);
+  const ms = text === '' ? usualMs : parseDuration(text);
+  if (ms === undefined) throw invalid(`${name} must be a duration, not "${text}"`);
+  return ms || usualMs;
+}
+
+export function isPassing(status: string): boolean {
+  if (['passing', 'warning', 'critical'].includes(status)) return status !== 'critical';
+  throw invalid(`Status must be passing, warning or critical, not "${status}"`);
+}

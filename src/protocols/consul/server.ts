@@ -1,0 +1,48 @@
+/** The Consul door: programs that follow services by Consul's HTTP API follow this roll, and stay as they are. */
+
+import { type ErrorCode, RollcallError } from '../../model/errors.js';
+import type { DoorContext, OpenDoor } from '../../server/protocol.js';
+import { type GuestApi, type GuestRoute, refusing } from '../http-common/compat-api.js';
+import { openGuestDoor } from '../http-common/compat-server.js';
+import { agentRoutes } from './agent.js';
+import { CATALOG_ROUTES } from './catalog.js';
+import { Reach } from './check-allowlist.js';
+import { Examiner } from './health-checker.js';
+import { partyOf } from './query-options.js';
+
+/** Whoever gets any of these goes on with the list that he has. All others are 500. */
+const STATUS: Partial<Record<ErrorCode, number>> = {
+  ...{ INVALID_ARGUMENT: 400, TOO_LARGE: 413, DENIED: 403, UNAUTHENTICATED: 403 },
+  ...{ UNIMPLEMENTED: 501, OVERLOADED: 429, NO_NODE: 404, ID_IN_USE: 409 },
+};
+
+/** What programs of Consul's users also ask for. They are told where there is something like it. */
+const ELSEWHERE: readonly GuestRoute[] = ['/v1/kv/*', '/v1/session/*', '/v1/txn'].flatMap((path) =>
+  (['GET', 'PUT', 'DELETE'] as const).map((verb) => ({
+    ...{ verb, path },
+    answer: () => {
+      throw new RollcallError(
+        'UNIMPLEMENTED',
+        "this door has Consul's services, but neither its keys nor its sessions: for values and locks use ZooKeeper's protocol " +
+          '(--zookeeper), the SDK, or /api/v1/values at the HTTP port (docs/reference/http.md)',
+      );
+    },
+  })),
+);
+
+const consulApi = (reach: Reach): GuestApi => ({
+  name: 'consul',
+  routes: [...agentRoutes(reach), ...CATALOG_ROUTES, ...ELSEWHERE],
+  tokenOf: ({ headers, query }) => {
+    // Programs without a token send an empty one.
+    const token = String(headers['x-consul-token'] ?? '') || query.get('token') || '';
+    return token === '' ? headers.authorization : `Bearer ${token}`;
+  },
+  partyOf,
+  refuse: refusing(STATUS),
+  ...(!reach.isNowhere && { begin: (backing) => new Examiner(backing, reach).start() }),
+});
+
+export function openConsulDoor(context: DoorContext): Promise<OpenDoor> {
+  return openGuestDoor(context, consulApi(new Reach(context.choices?.checks)));
+}

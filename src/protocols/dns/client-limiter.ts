@@ -1,0 +1,76 @@
+/** Who may ask, by address, and how much in a second. */
+import type { Party } from '../../api/member-fanout.js';
+import { type IpRange, isInRange, parseIp, parseIpRange } from '../../lib/net/address.js';
+import type { Instance } from '../../model/instance.js';
+import { DNS_QUESTIONS_PER_SECOND_MAX, DNS_REFUSALS_PER_SECOND_MAX } from '../../model/limits.js';
+import type { KeptService } from './service-cache.js';
+import type { Reply } from './wire/reply.js';
+
+/** This machine, and networks that the internet does not lead to. */
+export const NEAR = [
+  ...['127.0.0.0/8', '10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '169.254.0.0/16'],
+  ...['::1', 'fc00::/7', 'fe80::/10'],
+].join(',');
+
+/** Undefined: one of them is no address, nor a range of them. */
+export function rangesIn(text: string): readonly IpRange[] | undefined {
+  const ranges = text.split(',').map((part) => parseIpRange(part.trim()));
+  return ranges.every((range) => range !== undefined) ? ranges : undefined;
+}
+
+/** Who is answered; or why not. `silent`: not even a refusal, which would cost as much as an answer. */
+export type Reception = Asker | 'refused' | 'silent';
+
+export interface Asker {
+  readonly isWelcome: boolean;
+  readonly party: Party;
+  questions: number;
+  /** What he was told in this second, by the question. */
+  readonly told: Map<string, Told>;
+}
+
+export interface Told {
+  readonly service: KeptService;
+  readonly instances: readonly Instance[];
+  readonly reply: Reply;
+}
+
+const SECOND_MS = 1_000;
+
+export class Askers {
+  readonly #ranges: readonly IpRange[];
+  /** Of this second. There are no more of them than packets. */
+  readonly #askers = new Map<string, Asker>();
+  #endsAtMs = 0;
+  #refusals = 0;
+
+  constructor(ranges: readonly IpRange[]) {
+    this.#ranges = ranges;
+  }
+
+  isWelcome(address: string): boolean {
+    // The zone of a link-local address is this machine's own name for a cable.
+    const parsed = parseIp(address.split('%', 1)[0]!);
+    return parsed !== undefined && this.#ranges.some((range) => isInRange(parsed, range));
+  }
+
+  receive(address: string, nowMs: number): Reception {
+    if (nowMs >= this.#endsAtMs) this.#begin(nowMs);
+    let asker = this.#askers.get(address);
+    if (asker === undefined) {
+      const party = { identities: [`ip:${address}`] };
+      asker = { isWelcome: this.isWelcome(address), party, questions: 0, told: new Map() };
+      this.#askers.set(address, asker);
+    }
+    asker.questions += 1;
+    if (asker.isWelcome) return asker.questions > DNS_QUESTIONS_PER_SECOND_MAX ? 'silent' : asker;
+    this.#refusals += 1;
+    return this.#refusals > DNS_REFUSALS_PER_SECOND_MAX ? 'silent' : 'refused';
+  }
+
+  #begin(nowMs: number): void {
+    this.#endsAtMs = nowMs + SECOND_MS;
+    this.#askers.clear();
+    this.#refusals = 0;
+  }
+}

@@ -1,0 +1,81 @@
+/** Which instances an answer has, and with which weights. Pure. */
+import { effectiveEndpoints, type WeightFormat } from '../../catalog/routing.js';
+import { type IpAddress, parseIp } from '../../lib/net/address.js';
+import { type Instance, isHealthy } from '../../model/instance.js';
+import type { Split } from '../../model/split.js';
+
+export interface Target {
+  readonly address: IpAddress;
+  readonly port: number;
+  /** As HAProxy reads it: 256 times its own, which goes from 1 to 256. */
+  readonly weight: number;
+}
+
+const WEIGHT_STEP = 256;
+const WEIGHT_MAX = 255;
+
+/** The format of address records, which carry no weights. */
+export const UNWEIGHTED: WeightFormat = { maxWeight: 'none' };
+
+/**
+ * The endpoints that a name stands for, with effective weights, in the order of registration.
+ * `choice` is the label before the service: empty, "first", "primary" or a tag.
+ */
+export function chosen(
+  instances: readonly Instance[],
+  choice: string,
+  { split, ...format }: WeightFormat & { readonly split?: Split | undefined } = {},
+): readonly Instance[] {
+  return effectiveEndpoints(matching(instances, choice, split), split, format);
+}
+
+/** "first" and "primary" name one instance that clients rely on, so never a suspect. */
+function matching(
+  instances: readonly Instance[],
+  choice: string,
+  split: Split | undefined,
+): readonly Instance[] {
+  if (choice === '') return instances;
+  if (choice === 'first')
+    return effectiveEndpoints(instances, split, UNWEIGHTED).filter(isHealthy).slice(0, 1);
+  if (choice !== 'primary') return instances.filter((one) => hasTag(one, choice));
+  // An instance that has lost the role may not know it yet, so the latest claim wins.
+  const [first, ...others] = instances.filter(
+    (one) => isHealthy(one) && one.tags.role === 'primary',
+  );
+  if (first === undefined) return [];
+  return [others.reduce((last, one) => (one.revision > last.revision ? one : last), first)];
+}
+
+/** "canary" for a tag without a value; "version-8" or "version=8" for one that has one; "replica" for a role. */
+function hasTag({ tags }: Instance, choice: string): boolean {
+  return Object.entries(tags).some(([name, value]) => {
+    const texts = value === '' ? [name] : [`${name}=${value}`, `${name}-${value}`];
+    if (name === 'role') texts.push(value);
+    return texts.some((text) => text.toLowerCase() === choice);
+  });
+}
+
+/** Scales the effective weights of endpoints to those of SRV records. */
+export function targetsOf(
+  instances: readonly Instance[],
+  addressesOf: (host: string) => readonly IpAddress[] = addressesIn,
+): readonly Target[] {
+  const most = instances.reduce((max, { weight }) => Math.max(max, weight), 0);
+  const scale = WEIGHT_STEP * (most > WEIGHT_MAX ? WEIGHT_MAX / most : 1);
+  return instances.flatMap(({ address: host, port, weight }) => {
+    const shown = Math.max(1, Math.round(weight * scale));
+    return addressesOf(host).map((address) => ({ address, port, weight: shown }));
+  });
+}
+
+/** None for the name of a host. */
+export function addressesIn(host: string): readonly IpAddress[] {
+  const address = parseIp(host);
+  return address === undefined ? [] : [address];
+}
+
+/** Each once: several instances may be on one machine. */
+export function distinct(addresses: readonly IpAddress[]): readonly IpAddress[] {
+  return [...new Map(addresses.map((address) => [address.join(), address])).values()];
+}

@@ -1,0 +1,163 @@
+/**
+ * Records of an answer as bytes, as many as fit: whole ones only, and what follows the first that does not fit is left out too. The
+ * name that was asked stands in the question and is referred to; targets are written out, since Go refuses an answer where they are not.
+ */
+import type { IpAddress } from '../../../lib/net/address.js';
+import { CLASS, HEADER_BYTES, LABEL_BYTES_MAX, OPT_BYTES, type Rcode, TYPE } from './codes.js';
+
+/** All that follows the question. */
+export interface Reply {
+  readonly rcode: Rcode;
+  readonly isTruncated: boolean;
+  /** Of records: answers, authority, additional ones. */
+  readonly counts: readonly [number, number, number];
+  readonly records: Buffer;
+  /** Each answer has so many bytes, and they may come in any order. 0: their order stays. */
+  readonly turnBytes: number;
+}
+
+export type Data =
+  | { readonly type: 'address'; readonly address: IpAddress }
+  | {
+      readonly type: 'service';
+      readonly weight: number;
+      readonly port: number;
+      readonly target: string;
+    }
+  | { readonly type: 'text'; readonly text: string }
+  | { readonly type: 'nameserver'; readonly target: string }
+  | { readonly type: 'authority'; readonly zone: string; readonly ttl: number };
+
+export interface ResourceRecord {
+  /** Left out: what was asked. */
+  readonly owner?: string;
+  readonly data: Data;
+}
+
+export interface Content {
+  readonly rcode: Rcode;
+  readonly answers: readonly ResourceRecord[];
+  readonly authority: readonly ResourceRecord[];
+  /** Left out where there is no room: whoever needs them asks again. */
+  readonly additional: readonly ResourceRecord[];
+  /** Whoever asks again may get the answers in another order. */
+  readonly isTurned?: boolean;
+}
+
+const REFERENCE = 0xc000;
+const PRIORITY = 1;
+const TEXT_PART_BYTES_MAX = 255;
+
+/** `nameBytes`: of the name in the question, with its lengths. `bytesMax`: of the whole message, EDNS included. */
+export function writeReply(
+  content: Content,
+  { nameBytes, bytesMax, ttl }: { nameBytes: number; bytesMax: number; ttl: number },
+): Reply {
+  const from = HEADER_BYTES + nameBytes + 4;
+  const writer = new RecordWriter(bytesMax - from - OPT_BYTES, ttl);
+  const answers = writer.addAll(content.answers);
+  const isTruncated = answers < content.answers.length;
+  const answered = writer.length;
+  const authority = isTruncated ? 0 : writer.addAll(content.authority);
+  const additional = isTruncated ? 0 : writer.addAll(content.additional);
+  const isTurned = content.isTurned === true && !isTruncated && answers > 1;
+  return {
+    rcode: content.rcode,
+    isTruncated,
+    counts: [answers, authority, additional],
+    records: writer.taken(),
+    turnBytes: isTurned ? answered / answers : 0,
+  };
+}
+
+class RecordWriter {
+  readonly #bytesMax: number;
+  readonly #ttl: number;
+  readonly #parts: Buffer[] = [];
+  length = 0;
+
+  constructor(bytesMax: number, ttl: number) {
+    this.#bytesMax = bytesMax;
+    this.#ttl = ttl;
+  }
+
+  /** How many found room. */
+  addAll(records: readonly ResourceRecord[]): number {
+    for (const [i, record] of records.entries()) {
+      const bytes = this.#bytesOf(record);
+      if (this.length + bytes.length > this.#bytesMax) return i;
+      this.#parts.push(bytes);
+      this.length += bytes.length;
+    }
+    return records.length;
+  }
+
+  taken(): Buffer {
+    return Buffer.concat(this.#parts, this.length);
+  }
+
+  #bytesOf({ owner, data }: ResourceRecord): Buffer {
+    const name = owner === undefined ? reference(HEADER_BYTES) : nameBytes(owner);
+    const [type, content] = contentOf(data);
+    const head = Buffer.allocUnsafe(10);
+    head.writeUInt16BE(type, 0);
+    head.writeUInt16BE(CLASS.IN, 2);
+    head.writeUInt32BE(this.#ttl, 4);
+    head.writeUInt16BE(content.length, 8);
+    return Buffer.concat([name, head, content]);
+  }
+}
+
+function contentOf(data: Data): [number, Buffer] {
+  switch (data.type) {
+    case 'address':
+      return [data.address.length === 4 ? TYPE.A : TYPE.AAAA, Buffer.from(data.address)];
+    case 'service': {
+      const numbers = Buffer.allocUnsafe(6);
+      numbers.writeUInt16BE(PRIORITY, 0);
+      numbers.writeUInt16BE(data.weight, 2);
+      numbers.writeUInt16BE(data.port, 4);
+      return [TYPE.SRV, Buffer.concat([numbers, nameBytes(data.target)])];
+    }
+    case 'text':
+      return [TYPE.TXT, textBytes(data.text)];
+    case 'nameserver':
+      return [TYPE.NS, nameBytes(data.target)];
+    case 'authority':
+      return [TYPE.SOA, authorityBytes(data.zone, data.ttl)];
+  }
+}
+
+function reference(at: number): Buffer {
+  const bytes = Buffer.allocUnsafe(2);
+  bytes.writeUInt16BE(REFERENCE | at);
+  return bytes;
+}
+
+/** Of a name that is one: labels of 1 to 63 letters. */
+export function nameBytes(name: string): Buffer {
+  const labels = name.split('.').map((label) => {
+    const bytes = Buffer.from(label, 'latin1');
+    if (bytes.length === 0 || bytes.length > LABEL_BYTES_MAX) throw new Error(`no name: ${name}`);
+    return Buffer.concat([Buffer.of(bytes.length), bytes]);
+  });
+  return Buffer.concat([...labels, Buffer.of(0)]);
+}
+
+function textBytes(text: string): Buffer {
+  const bytes = Buffer.from(text);
+  const parts: Buffer[] = [];
+  for (let at = 0; at < bytes.length; at += TEXT_PART_BYTES_MAX) {
+    const part = bytes.subarray(at, at + TEXT_PART_BYTES_MAX);
+    parts.push(Buffer.of(part.length), part);
+  }
+  return Buffer.concat(parts);
+}
+
+/** Nobody copies this zone, so its number says nothing, and the times are for nobody but the last: how long "no" is believed. */
+function authorityBytes(zone: string, ttl: number): Buffer {
+  const numbers = Buffer.allocUnsafe(20);
+  for (const [i, number] of [1, 3_600, 600, 86_400, ttl].entries())
+    numbers.writeUInt32BE(number, 4 * i);
+  return Buffer.concat([nameBytes(`ns.addr.${zone}`), nameBytes(`hostmaster.${zone}`), numbers]);
+}

@@ -1,0 +1,92 @@
+/** Who calls: tokens are looked at before a handler sees its call. */
+
+import type { Cancel } from '../../lib/environment.js';
+import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
+import type { Bearer } from '../../model/access.js';
+import { invalid, overloaded, RollcallError } from '../../model/errors.js';
+import { DEFAULT_NAMESPACE, namespaceProblem } from '../../model/namespace.js';
+import { NAMESPACE_HEADER } from '../../rpc/definitions.js';
+import type { GrpcContext } from './context.js';
+import { addressOf, identitiesOf } from './principal.js';
+import { type AnyCall, type AnyHandler, type AnyReply, refuse } from './recovery-interceptor.js';
+import { callStatus } from './status.js';
+
+const HEADER = 'authorization';
+const TOKEN = 'token:';
+/** How often it is looked whether the token of a stream was replaced. */
+const REPLACED_MS = 1_000;
+
+/** The handler, whose call knows who its token names. Whoever shows one that is worth nothing is not taken for a stranger. */
+export function named(handler: AnyHandler, context: GrpcContext): AnyHandler {
+  const { bearers, fault, service } = context;
+  const { access } = service;
+  const letIn: AnyHandler = (call, reply) => {
+    const identities = identitiesOf(call);
+    if (access.isStranger(identities) || call.known(identities)) return handler(call, reply);
+    return refuse(overloaded(CROWDED), call, reply);
+  };
+  const begin: AnyHandler = (call, reply) => {
+    if (call.isKnown) return handler(call, reply);
+    if (!access.isStranger(identitiesOf(call))) return letIn(call, reply);
+    call.wait();
+    return access.whenCertain(() => {
+      if (!call.isOver) letIn(call, reply);
+      call.proceed();
+    });
+  };
+  const answer = (found: Bearer | RollcallError, call: AnyCall, reply?: AnyReply): unknown => {
+    if (found instanceof RollcallError) return refuse(found, call, reply);
+    call.prove(found.identity);
+    if (reply === undefined && found.endsAt > 0) endWith(found.endsAt, call, context);
+    if (reply === undefined && found.identity.startsWith(TOKEN)) endWhenReplaced(call, context);
+    return begin(call, reply);
+  };
+  return (call, reply) => {
+    const misnamed = namespaceProblem(call.header(NAMESPACE_HEADER) || DEFAULT_NAMESPACE);
+    if (misnamed !== undefined) return refuse(invalid(misnamed), call, reply);
+    const header = call.header(HEADER);
+    if (header === undefined) return begin(call, reply);
+    const found = bearers.identify(header, { address: addressOf(call), isLocal: call.isLocal });
+    if (!(found instanceof Promise)) return answer(found, call, reply);
+    call.wait();
+    return found.catch(fault).then((bearer) => {
+      if (!call.isOver) answer(bearer, call, reply);
+      call.proceed();
+    });
+  };
+}
+
+const CROWDED =
+  'this member is nearly full, and you have the most connections: use fewer, or try another member';
+
+/** A stream lasts no longer than the token that opened it: its client comes again with a newer one. */
+function endWith(endsAt: number, call: AnyCall, { ports }: GrpcContext): void {
+  let cancel: Cancel;
+  const end = (): void => {
+    const error = new RollcallError('UNAUTHENTICATED', 'the token of this stream has ended');
+    call.emit('error', callStatus(error));
+  };
+  const wait = (): void => {
+    const leftMs = endsAt - ports.wallMs();
+    cancel = ports.after(Math.min(leftMs, TIMER_MS_MAX), leftMs > TIMER_MS_MAX ? wait : end);
+  };
+  wait();
+  call.once('close', () => cancel());
+}
+
+/** Whoever holds a stream that a leaked token opened must not keep it. */
+function endWhenReplaced(call: AnyCall, { bearers, pulse, ports, service }: GrpcContext): void {
+  const header = call.header(HEADER)!;
+  const { access } = service;
+  let era: object | undefined;
+  let endsAt = 0;
+  const cancel = pulse.add(REPLACED_MS, () => {
+    // There may be hundreds of thousands of streams: their tokens are looked at only when a rule has changed.
+    if (access.era !== era) endsAt = bearers.replacedAt(header);
+    era = access.era;
+    if (endsAt > ports.wallMs()) return;
+    const error = new RollcallError('UNAUTHENTICATED', 'the token of this stream was replaced');
+    call.turnOut(callStatus(error));
+  });
+  call.once('close', cancel);
+}

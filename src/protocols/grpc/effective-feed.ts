@@ -1,0 +1,136 @@
+/**
+ * The messages for one subscriber of a service whose effective instances differ from the registered
+ * ones. Routing needs the whole service, so they come from the copy that all its subscribers share
+ * (`Rolls`). The subscriber's own watch supplies only bookmarks and `live`. Nothing is queued: a
+ * slow subscriber gets the difference between the view that it has and the latest one.
+ */
+import type { Followed } from '../../api/cache/materializer.js';
+import type { RollSet } from '../../catalog/catalog-reader.js';
+import {
+  changesBetween,
+  type EffectiveView,
+  effectiveView,
+  registeredView,
+} from '../../catalog/effective-view.js';
+import type { InstanceFilter } from '../../model/instance.js';
+import { wholeMs } from '../../rpc/convert.js';
+import type { Delivery } from '../../server/service.js';
+import {
+  effectiveChangesBytes,
+  effectiveSnapshotBytes,
+  subscribeBytes,
+} from './subscribe-encoder.js';
+
+export interface FeedStart {
+  /** The flags of the first snapshot. */
+  readonly marked: boolean;
+  readonly isForeign: boolean;
+  /** The subscriber has the registered instances of this revision, and needs no snapshot of it. */
+  readonly registeredAt?: number;
+}
+
+export class EffectiveFeed {
+  readonly #filter: InstanceFilter | undefined;
+  #service: Followed<RollSet> | undefined;
+  /** Set until the first view is sent, and again after the view was dropped. */
+  #start: FeedStart | undefined;
+  /** What the subscriber has once `#messages` is exhausted. */
+  #view: EffectiveView | undefined;
+  #messages: Iterator<Buffer> | undefined;
+  #isInSnapshot = false;
+  #settingsRevision: number | undefined;
+  /** The revision of a `live` message that has not been sent yet. */
+  #live: number | undefined;
+  #isBookmarkDue = false;
+  #isKnown = false;
+
+  constructor(filter: InstanceFilter | undefined, start: FeedStart) {
+    this.#filter = filter;
+    this.#start = start;
+  }
+
+  /** Resolves when the shared copy has been read. Until then there are no messages. */
+  async open(service: Followed<RollSet>): Promise<void> {
+    this.#service = service;
+    await service.known();
+    this.#isKnown = true;
+  }
+
+  close(): void {
+    this.#service?.stop();
+  }
+
+  /** The subscriber's view if it is not the latest: only slow subscribers keep it in memory. */
+  get outdated(): EffectiveView | undefined {
+    const view = this.#view;
+    return view && view.changed !== this.#service!.show().changed ? view : undefined;
+  }
+
+  /** Drops an outdated view in favour of a marked snapshot. Returns false if it cannot. */
+  giveUp(): boolean {
+    if (this.#isInSnapshot || this.outdated === undefined) return false;
+    this.#view = undefined;
+    this.#messages = undefined;
+    this.#start = { marked: true, isForeign: false };
+    return true;
+  }
+
+  /** Takes a delivery of the subscriber's own watch, and returns what must be sent at once. */
+  take(delivery: Delivery): readonly Buffer[] {
+    if (delivery.type === 'bookmark') this.#isBookmarkDue = true;
+    if (delivery.type === 'live') this.#live = delivery.revision;
+    if (delivery.type !== 'stale') return [];
+    this.#live = undefined;
+    this.#isBookmarkDue = false;
+    return [subscribeBytes({ stale: { ageMs: wholeMs(delivery.ageMs) } })];
+  }
+
+  /** Throws a RollcallError if the shared copy has been closed. */
+  next(): Buffer | undefined {
+    if (!this.#isKnown) return undefined;
+    for (;;) {
+      const step = this.#messages?.next();
+      if (step !== undefined && step.done !== true) return step.value;
+      this.#messages = undefined;
+      const set = this.#service!.show();
+      if (set.changed === this.#view?.changed) return this.#progress(set);
+      this.#messages = this.#update(set);
+    }
+  }
+
+  *#update(set: RollSet): Generator<Buffer> {
+    const start = this.#start;
+    const isRegistered = start?.registeredAt === set.changed;
+    const from = isRegistered ? registeredView(set, this.#filter) : this.#view;
+    const view = effectiveView(set, this.#filter, from);
+    this.#start = undefined;
+    this.#view = view;
+    if (from === undefined) {
+      const { marked = true, isForeign = false } = start ?? {};
+      this.#settingsRevision = undefined;
+      this.#isInSnapshot = true;
+      yield* effectiveSnapshotBytes(view.instances, { revision: set.revision, marked, isForeign });
+      this.#isInSnapshot = false;
+    } else {
+      const missed = set.since(from.changed);
+      const coalesced =
+        !isRegistered && (missed?.some(({ revision }) => revision !== view.changed) ?? true);
+      yield* effectiveChangesBytes(changesBetween(from, view, { service: set, missed }), coalesced);
+    }
+    const { settings } = set;
+    if (settings.revision === this.#settingsRevision) return;
+    this.#settingsRevision = settings.revision;
+    yield subscribeBytes({ settings });
+  }
+
+  /** The subscriber has every change up to the revision of the shared copy. */
+  #progress({ revision }: RollSet): Buffer | undefined {
+    if (this.#live !== undefined && this.#live <= revision) {
+      this.#live = undefined;
+      return subscribeBytes({ live: revision });
+    }
+    if (!this.#isBookmarkDue) return undefined;
+    this.#isBookmarkDue = false;
+    return subscribeBytes({ bookmark: revision });
+  }
+}

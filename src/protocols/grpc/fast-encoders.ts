@@ -1,0 +1,226 @@
+/**
+ * The messages that make up nearly all traffic, written by hand: stats, nodes, events, and the answers
+ * to single reads and changes. A test holds each to what the general encoder writes.
+ */
+
+import { type Answered, answerOf, outcomeOf } from '../../api/operation.js';
+import { nodesGone, TREE } from '../../api/tree.js';
+import type * as wire from '../../gen/index.js';
+import * as tags from '../../gen/tags.js';
+import type { EventBatch, TreeEvent } from '../../model/event.js';
+import type { Revision } from '../../model/ids.js';
+import { type NodeStat, NULL_DATA, type Override, type TreeNode } from '../../model/node.js';
+import type { Created, DataSet } from '../../model/outcome.js';
+import { EVENT_TYPES, NODE_KINDS } from '../../rpc/convert.js';
+import { codec } from '../../rpc/definitions.js';
+import type { Outgoing } from '../../rpc/message-types.js';
+import { MessageWriter } from '../../rpc/message-writer.js';
+
+export function writeStat(writer: MessageWriter, field: number, stat: NodeStat): void {
+  const start = writer.begin(field);
+  writer.uint(tags.STAT_CREATE_REVISION, stat.createRevision);
+  writer.uint(tags.STAT_MODIFY_REVISION, stat.modifyRevision);
+  writer.uint(tags.STAT_CHILDREN_REVISION, stat.childrenRevision);
+  writer.uint(tags.STAT_CREATE_TIME, stat.createTime);
+  writer.uint(tags.STAT_MODIFY_TIME, stat.modifyTime);
+  writer.uint(tags.STAT_VERSION, stat.version);
+  writer.uint(tags.STAT_CREATE_COUNT, stat.createCount);
+  writer.uint(tags.STAT_ACL_VERSION, stat.aclVersion);
+  writer.uint(tags.STAT_OWNER, stat.owner);
+  writer.uint(tags.STAT_DATA_LENGTH, stat.dataLength);
+  writer.uint(tags.STAT_CHILD_COUNT, stat.childCount);
+  if (stat.kind !== 'persistent') writer.uint(tags.STAT_KIND, NODE_KINDS.indexOf(stat.kind));
+  writer.uint(tags.STAT_TTL_MS, stat.ttlMs);
+  writer.uint(tags.STAT_ORDINAL, stat.ordinal);
+  writer.uint(tags.STAT_SEQUENCE, stat.sequence);
+  writer.uint(tags.STAT_INCARNATION, stat.incarnation);
+  writer.end(start);
+}
+
+type NodeParts = Pick<TreeNode, 'path' | 'data' | 'stat'>;
+
+function writeNode(writer: MessageWriter, field: number, node: NodeParts): void {
+  const start = writer.begin(field);
+  writer.text(tags.NODE_PATH, node.path);
+  writer.bytes(tags.NODE_DATA, node.data);
+  writeStat(writer, tags.NODE_STAT, node.stat);
+  if (node.data === NULL_DATA) writer.uint(tags.NODE_NULL_DATA, 1);
+  writer.end(start);
+}
+
+interface Named {
+  readonly path: string;
+  readonly stat: NodeStat;
+}
+
+export function writeCreateResponse(writer: MessageWriter, created: Named, revision: number): void {
+  writer.text(tags.CREATE_RESPONSE_PATH, created.path);
+  writeStat(writer, tags.CREATE_RESPONSE_STAT, created.stat);
+  writer.uint(tags.CREATE_RESPONSE_REVISION, revision);
+}
+
+export function writeSetResponse(writer: MessageWriter, stat: NodeStat, revision: number): void {
+  writeStat(writer, tags.SET_RESPONSE_STAT, stat);
+  writer.uint(tags.SET_RESPONSE_REVISION, revision);
+}
+
+export function writeDeleteResponse(writer: MessageWriter, revision: number, nodes = 0): void {
+  writer.uint(tags.DELETE_RESPONSE_REVISION, revision);
+  writer.uint(tags.DELETE_RESPONSE_NODES, nodes);
+}
+
+export function writeGetResponse(
+  writer: MessageWriter,
+  node: NodeParts | undefined,
+  revision: number,
+): void {
+  if (node !== undefined) writeNode(writer, tags.GET_RESPONSE_NODE, node);
+  writer.uint(tags.GET_RESPONSE_REVISION, revision);
+}
+
+/** A WatchResponse with the events of one revision, or with a part of them that is not the last. */
+export function writeWatchEvents(writer: MessageWriter, batch: EventBatch, more = false): void {
+  const start = writer.begin(tags.WATCH_RESPONSE_EVENTS);
+  writer.uint(tags.EVENTS_REVISION, batch.revision);
+  for (const event of batch.events) writeEvent(writer, event);
+  writer.uint(tags.EVENTS_MORE, more ? 1 : 0);
+  writer.end(start);
+}
+
+function writeEvent(writer: MessageWriter, event: TreeEvent): void {
+  const start = writer.begin(tags.EVENTS_EVENTS);
+  writer.uint(tags.EVENT_TYPE, EVENT_TYPES.indexOf(event.type));
+  writeNode(writer, tags.EVENT_NODE, event);
+  writer.text(tags.EVENT_CAUSE, event.cause);
+  if (event.override !== undefined) writeOverride(writer, tags.EVENT_OVERRIDE, event.override);
+  writer.end(start);
+}
+
+function writeOverride(writer: MessageWriter, field: number, override: Override): void {
+  const start = writer.begin(field);
+  writer.text(tags.OVERRIDE_ACTION, override.action);
+  writer.text(tags.OVERRIDE_WHO, override.who);
+  writer.text(tags.OVERRIDE_REASON, override.reason);
+  writer.uint(tags.OVERRIDE_UNTIL, override.until);
+  writer.uint(tags.OVERRIDE_REVISION, override.revision);
+  writer.end(start);
+}
+
+const scratch = new MessageWriter();
+
+/** One message on its own. */
+export function messageBytes<Args extends unknown[]>(
+  write: (writer: MessageWriter, ...args: Args) => void,
+  ...args: Args
+): Buffer {
+  write(scratch, ...args);
+  return scratch.take();
+}
+
+/** The operations on nodes, of which the frequent ones answer with bytes. */
+export const HOT_TREE = {
+  ...TREE,
+  Create: {
+    ...TREE.Create,
+    answer: (delivery: Answered) =>
+      messageBytes(writeCreateResponse, outcomeOf(delivery, 'created'), delivery.revision),
+  },
+  Set: {
+    ...TREE.Set,
+    answer: (delivery: Answered) =>
+      messageBytes(writeSetResponse, outcomeOf(delivery, 'set').stat, delivery.revision),
+  },
+  Delete: {
+    ...TREE.Delete,
+    answer: (delivery: Answered) =>
+      messageBytes(writeDeleteResponse, delivery.revision, nodesGone(delivery)),
+  },
+  Get: {
+    ...TREE.Get,
+    answer: (delivery: Answered) =>
+      messageBytes(writeGetResponse, answerOf(delivery, 'node').node, delivery.revision),
+  },
+};
+
+/** Well below the 4 MiB that gRPC receivers take by default, with room for one item of any size. */
+const FRAME_BYTES = 512 * 1024;
+
+/**
+ * Puts StreamResponses together in one buffer, item by item. An event's bytes are shared by everyone who watches; only the
+ * few bytes in front (lengths and the watch's id) differ. Gives several frames when one would grow past what receivers take.
+ */
+export class StreamFrames {
+  readonly #writer = new MessageWriter();
+  #frames: Buffer[] = [];
+  /** Where the answer begins that is being written, with what it stands in. */
+  #item = 0;
+  #response = 0;
+  #result = 0;
+
+  add(item: Outgoing<wire.StreamItem>): void {
+    this.#writer.block(tags.STREAM_RESPONSE_ITEMS, codec('StreamItem').encode(item));
+    this.#cut();
+  }
+
+  /** An encoded WatchResponse of one watch. */
+  addWatch(id: number, response: Buffer): void {
+    const writer = this.#writer;
+    const item = writer.begin(tags.STREAM_RESPONSE_ITEMS);
+    const watch = writer.begin(tags.STREAM_ITEM_WATCH);
+    writer.uint(tags.STREAM_WATCH_RESPONSE_ID, id);
+    writer.block(tags.STREAM_WATCH_RESPONSE_RESPONSE, response);
+    writer.end(watch);
+    writer.end(item);
+    this.#cut();
+  }
+
+  addSet(id: number, { stat }: DataSet, revision: Revision): void {
+    this.#begin(id, tags.OPERATION_RESPONSE_SET);
+    writeSetResponse(this.#writer, stat, revision);
+    this.#end();
+  }
+
+  addCreated(id: number, created: Created, revision: Revision): void {
+    this.#begin(id, tags.OPERATION_RESPONSE_CREATE);
+    writeCreateResponse(this.#writer, created, revision);
+    this.#end();
+  }
+
+  addDeleted(id: number, revision: Revision): void {
+    this.#begin(id, tags.OPERATION_RESPONSE_DELETE);
+    writeDeleteResponse(this.#writer, revision);
+    this.#end();
+  }
+
+  addNode(id: number, node: TreeNode | undefined, revision: Revision): void {
+    this.#begin(id, tags.OPERATION_RESPONSE_GET);
+    writeGetResponse(this.#writer, node, revision);
+    this.#end();
+  }
+
+  /** What was added since the last time, in order; usually one frame. */
+  take(): readonly Buffer[] {
+    if (this.#writer.length > 0) this.#frames.push(this.#writer.take());
+    const frames = this.#frames;
+    this.#frames = [];
+    return frames;
+  }
+
+  #begin(id: number, result: number): void {
+    this.#item = this.#writer.begin(tags.STREAM_RESPONSE_ITEMS);
+    this.#response = this.#writer.begin(tags.STREAM_ITEM_RESPONSE);
+    this.#writer.uint(tags.OPERATION_RESPONSE_ID, id);
+    this.#result = this.#writer.begin(result);
+  }
+
+  #end(): void {
+    this.#writer.end(this.#result);
+    this.#writer.end(this.#response);
+    this.#writer.end(this.#item);
+    this.#cut();
+  }
+
+  #cut(): void {
+    if (this.#writer.length >= FRAME_BYTES) this.#frames.push(this.#writer.take());
+  }
+}

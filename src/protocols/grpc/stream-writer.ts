@@ -1,0 +1,143 @@
+/**
+ * The sending side of one streaming call: begins the first message with what each stream begins with, counts
+ * the bytes that the kernel has not taken yet, tells when there is room again, and ends the call once, with a
+ * status.
+ */
+import { attachContained, type CallSink } from '../../api/fault-isolation.js';
+import type { RollcallError } from '../../model/errors.js';
+import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../model/limits.js';
+import type { Attachment, AttachOptions, Delivery } from '../../server/service.js';
+import type { GrpcContext, LongCall } from './context.js';
+import { partyOf } from './principal.js';
+import { type CallStatus, callStatus } from './status.js';
+import type { ServerCall } from './wire/call.js';
+import { roomOf, type UnsentRoom } from './wire/send-budget.js';
+
+export interface WritableCall {
+  readonly connection: object;
+  write(bytes: Buffer, done: () => void): boolean;
+  end(): void;
+  emit(event: 'error', status: CallStatus): unknown;
+  once(event: 'close', act: () => void): unknown;
+}
+
+export class Outlet {
+  readonly #call: WritableCall;
+  readonly #onDrained: () => void;
+  readonly #room: UnsentRoom;
+  /** Fields of the first message. */
+  #preface: Buffer | undefined;
+  #unsent = 0;
+  /** Somebody was told that it is full and waits. */
+  #isFull = false;
+  #isEnded = false;
+  #isClosed = false;
+  /** Counts what the peer has taken: tells a slow reader from one that does not read. */
+  taken = 0;
+
+  constructor(call: WritableCall, onDrained: () => void, preface?: Buffer) {
+    this.#call = call;
+    this.#preface = preface;
+    this.#onDrained = onDrained;
+    this.#room = roomOf(call.connection);
+    call.once('close', () => this.#close());
+  }
+
+  write(message: Buffer): void {
+    if (this.#isEnded) return;
+    const bytes = this.#preface === undefined ? message : Buffer.concat([this.#preface, message]);
+    this.#preface = undefined;
+    this.#unsent += bytes.length;
+    if (!this.#isClosed) this.#room.handed(bytes.length);
+    this.#call.write(bytes, () => this.#written(bytes.length));
+  }
+
+  unsentBytes(): number {
+    if (this.#unsent > ATTACHMENT_UNSENT_BYTES_MAX) this.#isFull = true;
+    return this.#unsent;
+  }
+
+  /** Past the bound when it or its connection is full. */
+  heldBytes(): number {
+    const own = this.unsentBytes();
+    if (this.#isClosed || !this.#room.isFull) return own;
+    this.#room.wait(this.#onDrained);
+    return Math.max(own, ATTACHMENT_UNSENT_BYTES_MAX + 1);
+  }
+
+  /** False: the next word is `onDrained`. */
+  hasRoom(): boolean {
+    return this.heldBytes() <= ATTACHMENT_UNSENT_BYTES_MAX;
+  }
+
+  end(): void {
+    if (this.#isEnded) return;
+    this.#isEnded = true;
+    this.#call.end();
+  }
+
+  fail(error: RollcallError): void {
+    if (this.#isEnded) return;
+    this.#isEnded = true;
+    this.#call.emit('error', callStatus(error));
+  }
+
+  #written(length: number): void {
+    this.#unsent -= length;
+    this.taken++;
+    if (!this.#isClosed) this.#room.taken(length);
+    if (!this.#isFull || this.#unsent > ATTACHMENT_UNSENT_BYTES_MAX / 2) return;
+    this.#isFull = false;
+    this.#onDrained();
+  }
+
+  /** Nothing of it is under way any more. */
+  #close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#room.forget(this.#onDrained);
+    this.#room.taken(this.#unsent);
+  }
+}
+
+/** A call that is told what its own attachment delivers, until either side ends it. */
+export abstract class AttachedCall implements CallSink, LongCall {
+  protected readonly context: GrpcContext;
+  protected readonly outlet: Outlet;
+  protected readonly attachment: Attachment;
+
+  constructor(
+    context: GrpcContext,
+    call: ServerCall<unknown, never>,
+    terms: Pick<AttachOptions, 'ordered' | 'followsMembers'> = { ordered: false },
+  ) {
+    this.context = context;
+    this.outlet = new Outlet(call as WritableCall, () => this.drained(), context.history.preface);
+    this.attachment = attachContained(context, { ...partyOf(call), ...terms }, this);
+    context.longCalls.add(this);
+    call.on('cancelled', () => this.close(call.endedBy));
+  }
+
+  abstract deliver(batch: readonly Delivery[]): void;
+
+  unsentBytes(): number {
+    return this.outlet.heldBytes();
+  }
+
+  /** The attachment is closed in a later turn: a sink must not call back. */
+  fail(error: RollcallError): void {
+    this.outlet.fail(error);
+    this.context.ports.defer(() => this.close('local'));
+  }
+
+  protected drained(): void {
+    this.attachment.drained();
+  }
+
+  /** False: it was closed before. */
+  protected close(reason: 'peerClosed' | 'local'): boolean {
+    if (!this.context.longCalls.delete(this)) return false;
+    this.attachment.close(reason);
+    return true;
+  }
+}

@@ -1,0 +1,122 @@
+/**
+ * Watch events as bytes, encoded once for all subscribers: an event batch is shared by everyone who
+ * watches the same place, so what it looks like on the wire is kept beside it for as long as it lives.
+ */
+
+import { CHARACTER_BYTES } from '../../api/cluster.js';
+import { refusalIn } from '../../api/operation.js';
+import { watchRequest } from '../../api/tree.js';
+import type { RollSieve } from '../../catalog/shared-filter.js';
+import type * as wire from '../../gen/index.js';
+import { madeOnce } from '../../lib/collections/group-by.js';
+import { RollcallError } from '../../model/errors.js';
+import type { EventBatch } from '../../model/event.js';
+import { PAGE_BYTES_MAX } from '../../model/limits.js';
+import type { Override, TreeNode } from '../../model/node.js';
+import { snapshotNodeMessage, wholeMs } from '../../rpc/convert.js';
+import { codec } from '../../rpc/definitions.js';
+import type { Delivery, WatchStart } from '../../server/service.js';
+import type { GrpcContext } from './context.js';
+import { messageBytes, writeWatchEvents } from './fast-encoders.js';
+import { AttachedCall } from './stream-writer.js';
+import type { ServerCall } from './wire/call.js';
+
+/** The WatchResponse that carries the batch; several when one would grow past what receivers take. */
+export const eventBytes = madeOnce(({ revision, events }: EventBatch): readonly Buffer[] =>
+  cutByBytes(events).map((part, i, all) =>
+    messageBytes(writeWatchEvents, { revision, events: part }, i < all.length - 1),
+  ),
+);
+
+type SnapshotDelivery = Delivery & { readonly type: 'snapshot' };
+
+/** WatchResponses of one part of a snapshot, cut so that none grows past what receivers take. */
+export function snapshotBytes(snapshot: SnapshotDelivery): Buffer[] {
+  const { revision, marked, isForeign: otherHistory, restarted } = snapshot;
+  const parts = cutByBytes(snapshot.nodes);
+  return parts.map((nodes, i) => {
+    const complete = snapshot.complete && i === parts.length - 1;
+    const flags = { complete, marked, otherHistory, restarted: restarted && i === 0 };
+    const message = { nodes: nodes.map(snapshotNodeMessage), revision, ...flags };
+    return codec('WatchResponse').encode({ snapshot: message });
+  });
+}
+
+/** What a node takes on the wire besides its path, data and override, at most. */
+const NODE_BYTES = 128;
+
+type Sized = Pick<TreeNode, 'path' | 'data' | 'override'>;
+
+/** At least one part, which may be empty. */
+export function cutByBytes<T extends Sized>(
+  nodes: readonly T[],
+  bytesMax = PAGE_BYTES_MAX,
+): (readonly T[])[] {
+  const parts: T[][] = [[]];
+  let bytes = 0;
+  for (const node of nodes) {
+    const size = sizeOf(node);
+    if (bytes > 0 && bytes + size > bytesMax) {
+      parts.push([]);
+      bytes = 0;
+    }
+    bytes += size;
+    parts.at(-1)!.push(node);
+  }
+  return parts;
+}
+
+function sizeOf({ path, data, override }: Sized): number {
+  const texts = path.length + (override === undefined ? 0 : textLength(override));
+  return NODE_BYTES + data.length + CHARACTER_BYTES * texts;
+}
+
+function textLength({ action, who, reason }: Override): number {
+  return action.length + who.length + reason.length;
+}
+
+/** Empty for what a watch does not carry, or what its reader need not know. */
+export function watchResponses(delivery: Delivery, sieve?: RollSieve): readonly Buffer[] {
+  switch (delivery.type) {
+    case 'events': {
+      const batch = sieve === undefined ? delivery.batch : sieve.events(delivery.batch);
+      return batch === undefined ? [] : eventBytes(batch);
+    }
+    case 'snapshot':
+      if (sieve === undefined) return snapshotBytes(delivery);
+      return snapshotBytes({ ...delivery, nodes: sieve.nodes(delivery.nodes) });
+    case 'bookmark':
+      return [codec('WatchResponse').encode({ bookmark: delivery.revision })];
+    case 'stale':
+      return [codec('WatchResponse').encode({ stale: { ageMs: wholeMs(delivery.ageMs) } })];
+    case 'live':
+      return [codec('WatchResponse').encode({ live: delivery.revision })];
+    default:
+      return [];
+  }
+}
+
+type Call = ServerCall<wire.WatchRequest, unknown>;
+
+export function watch(context: GrpcContext, call: Call): RollcallError | undefined {
+  const message = call.request;
+  const start = watchRequest(message, { id: 1, seq: 0, timeoutMs: 0 });
+  if (start instanceof RollcallError) return start;
+  new WatchCall(context, call, context.history.beginOf(call, start));
+  return undefined;
+}
+
+class WatchCall extends AttachedCall {
+  constructor(context: GrpcContext, call: Call, start: WatchStart) {
+    super(context, call);
+    this.attachment.submit([start]);
+  }
+
+  deliver(batch: readonly Delivery[]): void {
+    for (const delivery of batch) {
+      const refusal = refusalIn(delivery);
+      if (refusal !== undefined) return this.fail(refusal.error);
+      for (const bytes of watchResponses(delivery)) this.outlet.write(bytes);
+    }
+  }
+}

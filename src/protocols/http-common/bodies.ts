@@ -1,0 +1,81 @@
+/** Response bodies that many clients share: encoded once, and without blocking the event loop. */
+import { madeOnce } from '../../lib/collections/group-by.js';
+import type { Time } from '../../lib/environment.js';
+import {
+  HTTP_ANSWER_AT_ONCE_BYTES_MAX,
+  HTTP_CACHED_BODIES_MAX,
+  HTTP_CACHED_BODIES_SIZE_FACTOR,
+  HTTP_INSTANCES_AT_ONCE_MAX,
+} from '../../model/limits.js';
+
+/** Concatenates lazily produced texts, and yields to the event loop after each slice of them. */
+export async function encodeInSlices(
+  texts: Iterable<string>,
+  time: Pick<Time, 'defer'>,
+): Promise<Buffer> {
+  const slices: Buffer[] = [];
+  let [slice, count] = ['', 0];
+  for (const text of texts) {
+    slice += text;
+    if (++count % HTTP_INSTANCES_AT_ONCE_MAX > 0) continue;
+    slices.push(Buffer.from(slice));
+    slice = '';
+    await new Promise<void>((resolve) => time.defer(resolve));
+  }
+  return Buffer.concat([...slices, Buffer.from(slice)]);
+}
+
+/** The text of each item, all but the first preceded by `separator`. */
+export function* separated<Item>(
+  items: Iterable<Item>,
+  textOf: (item: Item) => string,
+  separator: string,
+): Generator<string> {
+  let before = '';
+  for (const item of items) {
+    yield before + textOf(item);
+    before = separator;
+  }
+}
+
+interface Entry {
+  readonly body: Promise<Buffer>;
+  /** 0 until it is encoded. */
+  bytes: number;
+}
+
+/**
+ * Bodies by the immutable list that they were made from, and by a key for the format and filter.
+ * They are freed with the list. Clients choose the filters, so the bodies of one list are bounded
+ * in number and size; the oldest is evicted first.
+ */
+export class BodyCache {
+  readonly #entriesOf = madeOnce((_: object) => new Map<string, Entry>());
+
+  /** Requests that arrive during the encoding share its result. */
+  get(list: object, key: string, encode: () => Promise<Buffer>): Promise<Buffer> {
+    const entries = this.#entriesOf(list);
+    const cached = entries.get(key);
+    if (cached !== undefined) return cached.body;
+    const body = encode().then((encoded) => {
+      entry.bytes = encoded.length;
+      evict(entries);
+      return encoded;
+    });
+    const entry: Entry = { body, bytes: 0 };
+    entries.set(key, entry);
+    evict(entries);
+    return body;
+  }
+}
+
+function evict(entries: Map<string, Entry>): void {
+  const sizes = [...entries.values()].map(({ bytes }) => bytes);
+  let excess = sizes.reduce((sum, size) => sum + size, 0);
+  excess -= HTTP_CACHED_BODIES_SIZE_FACTOR * Math.max(HTTP_ANSWER_AT_ONCE_BYTES_MAX, ...sizes);
+  for (const [key, { bytes }] of entries) {
+    if (excess <= 0 && entries.size <= HTTP_CACHED_BODIES_MAX) return;
+    entries.delete(key);
+    excess -= bytes;
+  }
+}

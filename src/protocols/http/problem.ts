@@ -1,0 +1,84 @@
+/** What went wrong, as a problem document (RFC 9457): for people, and with the code that all doors have for programs. */
+import type { Context } from 'hono';
+import type { ErrorCode, FailureOutcome, RollcallError } from '../../model/errors.js';
+import { plainText } from '../../rpc/failure.js';
+
+type Status = 400 | 401 | 403 | 404 | 405 | 409 | 412 | 413 | 500 | 501 | 503;
+
+/** What is not here is a fault of the member. Values are the only nodes that are made here, so what exists already was to be new. */
+const STATUS: Partial<Record<ErrorCode, Status>> = {
+  ...{ INVALID_ARGUMENT: 400, TOO_LARGE: 413, QUOTA_EXCEEDED: 403, DENIED: 403 },
+  ...{
+    UNAUTHENTICATED: 401,
+    NO_NODE: 404,
+    NO_INSTANCE: 404,
+    NO_PARENT: 409,
+    ID_IN_USE: 409,
+    REPLACED: 409,
+  },
+  ...{ BAD_VERSION: 412, GUARD_FAILED: 412, NODE_EXISTS: 412, WRONG_CLUSTER: 409 },
+  ...{ NOT_EMPTY: 409, NO_CHILDREN_FOR_EPHEMERALS: 409, SESSION_EXPIRED: 404, REMOVED: 409 },
+  ...{ NO_QUORUM: 503, UNAVAILABLE: 503, OVERLOADED: 503, BEHIND: 503, TIMEOUT: 503 },
+  ...{ CORRUPT: 503, UNIMPLEMENTED: 501 },
+};
+
+const AGAIN = 'ask again in a moment, or another member';
+const ALLOW_HOST = 'see "Host names" in docs/operations/access-control.md';
+/** What to do, where the text does not say it itself. */
+const REMEDIES: Partial<Record<ErrorCode, string>> = {
+  INVALID_ARGUMENT: 'see what there is in /api/v1/openapi.json',
+  TOO_LARGE: 'send less, or keep the data elsewhere and its place here',
+  NO_NODE: 'see what is there: /api/v1/services, /api/v1/values?list=true',
+  NO_PARENT: 'create its parent first, or add ?parents=true',
+  NODE_EXISTS: 'read it, and write over that with if-match',
+  BAD_VERSION: 'somebody has changed it: read it again, then decide',
+  NOT_EMPTY: 'delete its children first, or add ?recursive=true',
+  NO_INSTANCE: 'see /api/v1/services/NAME, and /api/v1/services/NAME/why',
+  ID_IN_USE: 'give this server an id of its own, or take the place with "takeover": true',
+  DENIED: 'ask an admin for a role that may do it: see `rollcall access`',
+  UNAUTHENTICATED: 'show a token that is good here: authorization: Bearer rct_…',
+  SESSION_EXPIRED: 'see /api/v1/sessions',
+  QUOTA_EXCEEDED: 'delete what is not needed, or raise the quota with `rollcall tree quota`',
+  WRONG_CLUSTER: 'start again, without the revisions that you know',
+  INTERNAL: 'this is a bug: report it with the log of the member',
+};
+
+export interface Problem {
+  readonly status: Status;
+  readonly title: ErrorCode;
+  readonly detail: string;
+  readonly code: ErrorCode;
+  /** Present only for errors that have a more specific cause than their code. */
+  readonly reason?: RollcallError['reason'];
+  readonly outcome: FailureOutcome;
+  readonly retryable: boolean;
+  readonly remedy: string;
+}
+
+export function problemOf(error: RollcallError, as?: Status): Problem {
+  const { code, reason, outcome, retryable } = error;
+  const status = as ?? STATUS[code] ?? 500;
+  const specific = reason === 'HOST_NOT_ALLOWED' ? ALLOW_HOST : undefined;
+  const remedy = specific ?? REMEDIES[code] ?? (retryable ? AGAIN : 'see docs/reference/errors.md');
+  const detail = plainText(error);
+  return {
+    status,
+    title: code,
+    detail,
+    code,
+    ...(reason && { reason }),
+    outcome,
+    retryable,
+    remedy,
+  };
+}
+
+/** `as`: where the code alone does not say enough. */
+export function problem(c: Context, error: RollcallError, as?: Status): Response {
+  const body = problemOf(error, as);
+  const headers: Record<string, string> = { 'content-type': 'application/problem+json' };
+  if (body.status === 401) headers['www-authenticate'] = 'Bearer realm="rollcall"';
+  if (body.retryable)
+    headers['retry-after'] = `${Math.ceil((error.retryAfterMs ?? 1_000) / 1_000)}`;
+  return c.body(`${JSON.stringify(body)}\n`, body.status, headers);
+}

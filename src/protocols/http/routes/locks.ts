@@ -1,0 +1,71 @@
+/** The locks below /locks, where `rollcall lock` has them: who holds each, since when, and how many wait. */
+import type { Conversation } from '../../../api/local-client.js';
+import { TREE } from '../../../api/tree.js';
+import { isRollcallError } from '../../../model/errors.js';
+import { nodesByCreation, type TreeNode } from '../../../model/node.js';
+import { nameOf } from '../../../model/path.js';
+import { nodeFrom } from '../../../rpc/convert.js';
+import { fromJson, type JsonSchema, objectOf } from '../../../rpc/json.js';
+import { sendJson } from '../response.js';
+import type { Request, Said } from './request.js';
+import { type Parts, talk } from './route.js';
+
+const LOCKS = '/locks';
+/** Each takes a read of its own. */
+const PAGE = 100;
+
+export const LOCKS_SHOWN: JsonSchema = objectOf({
+  locks: {
+    type: 'array',
+    items: objectOf({
+      name: { type: 'string' },
+      path: { type: 'string' },
+      holder: { type: 'string', description: 'what it says of itself; empty: nobody has it' },
+      fencingToken: { type: 'integer', description: 'rises with every holder' },
+      session: { type: 'integer', description: 'of the holder' },
+      since: { type: 'integer', description: 'it stands in line: milliseconds since 1970' },
+      waiting: { type: 'integer', description: 'so many want it besides' },
+    }),
+  },
+  revision: { type: 'integer' },
+  nextAfter: { type: 'string', description: 'not empty: more follow' },
+});
+
+export async function listLocks(c: Request, parts: Parts, { after = '' }: Said): Promise<Response> {
+  return talk(c, parts, async (talking) => {
+    const message = fromJson('ListRequest', { path: LOCKS, after, limit: PAGE });
+    const page = await talking.run(TREE.List, message).catch((error) => {
+      // Nobody has taken one yet.
+      if (isRollcallError(error, 'NO_NODE')) return { nodes: [], revision: 0, nextAfter: '' };
+      throw error;
+    });
+    const { nodes = [], revision, nextAfter } = page;
+    const locks = await Promise.all(nodes.map(({ path }) => lockAt(path!, talking)));
+    return sendJson(c, { locks, revision, nextAfter });
+  });
+}
+
+async function lockAt(path: string, talking: Conversation): Promise<object> {
+  const line = (await childrenOf(path, talking))
+    .filter(({ stat }) => stat.kind === 'ephemeral')
+    .sort(nodesByCreation);
+  const [first] = line;
+  const { createRevision = 0, owner = 0, createTime = 0 } = first?.stat ?? {};
+  return {
+    ...{ name: nameOf(path), path, holder: Buffer.from(first?.data ?? '').toString() },
+    ...{ fencingToken: createRevision, session: owner, since: createTime },
+    waiting: Math.max(0, line.length - 1),
+  };
+}
+
+/** All of them: who came first may stand on any page. */
+async function childrenOf(path: string, talking: Conversation): Promise<TreeNode[]> {
+  const found: TreeNode[] = [];
+  for (let after = ''; ; ) {
+    const message = fromJson('ListRequest', { path, after, withData: true });
+    const { nodes = [], nextAfter } = await talking.run(TREE.List, message);
+    found.push(...nodes.map((node) => nodeFrom(node as Parameters<typeof nodeFrom>[0])));
+    if (!nextAfter) return found;
+    after = nextAfter;
+  }
+}

@@ -1,0 +1,142 @@
+/** The table of routes as an OpenAPI document, for whatever makes clients, forms or requests from one. */
+import { readdir, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { VERSION } from '../../../gen/version.js';
+import { NAMESPACE_HEADER } from '../../../rpc/definitions.js';
+import {
+  type Comments,
+  commentsIn,
+  fieldSchema,
+  type JsonSchema,
+  messageSchemas,
+} from '../../../rpc/json.js';
+import { PACKAGE } from '../ui/files.js';
+import type { Parameters } from './request.js';
+import type { Route } from './route.js';
+
+const PROTOS = join(PACKAGE, 'proto', 'rollcall', 'v1');
+
+/** With the comments of the .proto files, where these stand beside the program. */
+export async function openApiText(routes: readonly Route[]): Promise<string> {
+  const comments = await readComments().catch(() => new Map<string, string>());
+  return `${JSON.stringify(openApi(routes, comments), undefined, 1)}\n`;
+}
+
+async function readComments(): Promise<Comments> {
+  const names = await readdir(PROTOS);
+  return commentsIn(await Promise.all(names.map((name) => readFile(join(PROTOS, name), 'utf8'))));
+}
+
+const REF = '#/components/schemas/';
+const refTo = (name: string): JsonSchema => ({ $ref: `${REF}${name}` });
+
+const PROBLEM: JsonSchema = {
+  type: 'object',
+  description: 'Match on code; texts change.',
+  properties: {
+    status: { type: 'integer' },
+    title: { type: 'string' },
+    detail: { type: 'string', description: 'What is wrong.' },
+    remedy: { type: 'string', description: 'What to do about it.' },
+    code: { type: 'string', description: 'As in docs/reference/errors.md.' },
+    reason: {
+      type: 'string',
+      description: 'A more specific cause, such as TOKEN_EXPIRED. Most errors have none.',
+    },
+    outcome: {
+      type: 'string',
+      enum: ['not-applied', 'unknown'],
+      description: 'Whether it certainly had no effect.',
+    },
+    retryable: { type: 'boolean', description: 'The same request may succeed later.' },
+  },
+};
+
+const NAMESPACE = { name: NAMESPACE_HEADER, in: 'header', schema: { type: 'string' } };
+
+type Schemas = Readonly<Record<string, JsonSchema>>;
+
+function openApi(routes: readonly Route[], comments: Comments): object {
+  const named = new Set<string>();
+  for (const { body, response } of routes) {
+    noteNames(body, named);
+    noteNames(response, named);
+  }
+  const schemas = messageSchemas(named, comments);
+  const paths: Record<string, Record<string, object>> = {};
+  for (const route of routes) {
+    const path = paths[route.path] ?? {};
+    path[route.verb.toLowerCase()] = operationOf(route, schemas);
+    paths[route.path] = path;
+  }
+  return {
+    openapi: '3.1.0',
+    info: { title: 'Rollcall', version: VERSION },
+    servers: [{ url: '/api/v1' }],
+    security: [{}, { token: [] }],
+    paths,
+    components: {
+      securitySchemes: { token: { type: 'http', scheme: 'bearer' } },
+      schemas: { ...schemas, Problem: PROBLEM },
+    },
+  };
+}
+
+/** Messages that a schema refers to, by name or in what it holds. */
+function noteNames(schema: string | JsonSchema | undefined, named: Set<string>): void {
+  if (schema === 'bytes') return;
+  if (typeof schema === 'string') return void named.add(schema);
+  for (const [, name] of (JSON.stringify(schema) ?? '').matchAll(/schemas\/(\w+)"/g))
+    named.add(name!);
+}
+
+function operationOf(route: Route, schemas: Schemas): object {
+  const { summary, response, media = [] } = route;
+  const places = placesOf(route);
+  const schema = typeof response === 'string' ? refTo(response) : response;
+  const others = Object.fromEntries(media.map((type) => [type, {}]));
+  return {
+    summary,
+    parameters: [
+      ...places,
+      ...inPlace('query', route.parameters),
+      ...inPlace('header', route.headers ?? {}),
+      NAMESPACE,
+    ],
+    ...bodyOf(route, schemas),
+    responses: {
+      200: { description: 'done', content: { 'application/json': { schema }, ...others } },
+      default: {
+        description: 'not done, or nobody knows',
+        content: { 'application/problem+json': { schema: refTo('Problem') } },
+      },
+    },
+  };
+}
+
+/** What the path says need not be said again. */
+function bodyOf({ body, path, extra = {} }: Route, schemas: Schemas): object {
+  if (body === undefined) return {};
+  if (body === 'bytes') return { requestBody: { content: { 'application/octet-stream': {} } } };
+  const fields = Object.entries(schemas[body]!.properties!);
+  const further = fields.filter(([name]) => !path.includes(`{${name}}`));
+  const properties = { ...Object.fromEntries(further), ...extra };
+  const schema = { type: 'object', properties, additionalProperties: false };
+  return { requestBody: { content: { 'application/json': { schema } } } };
+}
+
+function placesOf({ path }: Route): object[] {
+  const names = [...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => name!);
+  return names.map((name) => {
+    const session = name === 'session' ? fieldSchema('GetSessionRequest', name) : undefined;
+    const schema = session ?? { type: 'string' };
+    const description = name === 'path' ? 'names with slashes between them' : undefined;
+    return { name, in: 'path', required: true, schema, ...(description && { description }) };
+  });
+}
+
+function inPlace(place: string, parameters: Parameters): object[] {
+  return Object.entries(parameters).map(([name, { description, ...schema }]) => {
+    return { name, in: place, schema, ...(description && { description }) };
+  });
+}

@@ -1,0 +1,102 @@
+/**
+ * Instances as Prometheus' http_sd_configs take them. It keeps its targets on any error and drops them on an empty list, and refuses
+ * a whole answer for one value that is no text, or one field that it does not know.
+ */
+import { withoutReservedTags } from '../../../catalog/reserved-tags.js';
+import { effectiveInstances, receivesTraffic } from '../../../catalog/routing.js';
+import { splitOf } from '../../../catalog/split.js';
+import type { Time } from '../../../lib/environment.js';
+import { formatHostPort } from '../../../lib/net/address.js';
+import type { Instance } from '../../../model/instance.js';
+import type { Split } from '../../../model/split.js';
+import { type JsonSchema, objectOf } from '../../../rpc/json.js';
+import { BodyCache, encodeInSlices, separated } from '../../http-common/bodies.js';
+import { send } from '../response.js';
+import { partyOf, type Request, type Said } from './request.js';
+import type { Parts } from './route.js';
+
+export const TARGETS: JsonSchema = {
+  type: 'array',
+  items: objectOf({
+    targets: { type: 'array', items: { type: 'string' }, description: 'one HOST:PORT' },
+    labels: {
+      type: 'object',
+      additionalProperties: { type: 'string' },
+      description: '__meta_rollcall_service, _id, _state, _zone, _tag_NAME and more',
+    },
+  }),
+};
+
+const bodies = new BodyCache();
+/** The latest encoding of each instance. Its effective weight also depends on the others. */
+const texts = new WeakMap<Instance, { readonly weight: number; readonly text: string }>();
+/** Whoever measures servers does not call them: none that drains has to wait for him. */
+const NOW = { after: 0, waitMs: 0 };
+
+/** Those that drain or are down, too: what they measure is wanted then most of all. */
+export async function listTargets(
+  c: Request,
+  { rolls, context }: Parts,
+  { service }: Said,
+): Promise<Response> {
+  const lines: (string | Buffer)[] = [];
+  for (const target of await servicesOf(c, rolls, service as string | undefined)) {
+    if (target.instances.length === 0) continue;
+    lines.push(lines.length === 0 ? '[\n' : ',\n', await targetsBytes(target, context.ports));
+  }
+  const headers = { 'content-type': 'application/json', 'cache-control': 'no-cache' };
+  return send(c, lines.length === 0 ? '[]\n' : [...lines, '\n]\n'], headers);
+}
+
+interface Service {
+  readonly instances: readonly Instance[];
+  readonly split: Split | undefined;
+}
+
+async function servicesOf(c: Request, rolls: Parts['rolls'], name?: string): Promise<Service[]> {
+  if (name !== undefined) {
+    const { instances, settings } = await rolls.next(name, partyOf(c), NOW);
+    return [{ instances, split: splitOf(settings) }];
+  }
+  const { services, splits } = await rolls.nextOfAll(partyOf(c), NOW);
+  return [...services].map(([service, instances]) => ({ instances, split: splits.get(service) }));
+}
+
+function targetsBytes({ instances, split }: Service, time: Pick<Time, 'defer'>): Promise<Buffer> {
+  return bodies.get(instances, JSON.stringify(split ?? null), () => {
+    const routed = effectiveInstances(instances, split, { includeIdle: true });
+    const textOf = ([i, effective]: [number, Instance]) =>
+      targetText(instances[i]!, receivesTraffic(effective) ? effective.weight : 0);
+    return encodeInSlices(separated(routed.entries(), textOf, ',\n'), time);
+  });
+}
+
+function targetText(instance: Instance, effectiveWeight: number): string {
+  const cached = texts.get(instance);
+  if (cached?.weight === effectiveWeight) return cached.text;
+  const { address, port, ports } = instance;
+  const targets = [formatHostPort(address, ports.metrics ?? port)];
+  const text = JSON.stringify({ targets, labels: labelsOf(instance, effectiveWeight) });
+  texts.set(instance, { weight: effectiveWeight, text });
+  return text;
+}
+
+/** Prometheus drops labels that begin with `__meta_` unless a rule copies them, so no series gets a label that nobody asked for. */
+function labelsOf(instance: Instance, effectiveWeight: number): Readonly<Record<string, string>> {
+  const { service, id, address, port, url, protocol, zone, state, weight, tags, ports } = instance;
+  const said = { service, id, address, port, url, protocol, zone, state, weight };
+  const named = [
+    ...Object.entries(said),
+    ['effective_weight', effectiveWeight] as const,
+    ['suspect', instance.suspect === true] as const,
+    ...Object.entries(withoutReservedTags(tags)).map(
+      ([name, value]) => [`tag_${name}`, value] as const,
+    ),
+    ...Object.entries(ports).map(([name, value]) => [`port_${name}`, value] as const),
+  ];
+  return Object.fromEntries(
+    named.map(([name, value]) => {
+      return [`__meta_rollcall_${name.replaceAll(/[^a-zA-Z0-9_]/g, '_')}`, String(value)];
+    }),
+  );
+}

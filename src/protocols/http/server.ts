@@ -1,0 +1,264 @@
+/** The HTTP door: health, metrics, the API and the page. Translation only: it answers from the service and the registry it was given. */
+
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { AddressInfo, Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
+import { getRequestListener } from '@hono/node-server';
+import { type Context, Hono, type MiddlewareHandler } from 'hono';
+import { SharedCount } from '../../admission/fair-share.js';
+import { faultsTo } from '../../api/fault-isolation.js';
+import { SERVICES_ROOT } from '../../codec/instance.js';
+import type { Time } from '../../lib/environment.js';
+import { formatHostPort, parseHostPort } from '../../lib/net/address.js';
+import { startTimer } from '../../lib/time/timeout.js';
+import { invalid, isRollcallError, RollcallError } from '../../model/errors.js';
+import {
+  HTTP_BODIES_BYTES_MAX,
+  HTTP_REQUEST_MS_MAX,
+  HTTP_UNREAD_MS_MAX,
+} from '../../model/limits.js';
+import { plainText } from '../../rpc/failure.js';
+import type { DoorContext, OpenDoor } from '../../server/protocol.js';
+import type { Service } from '../../server/service.js';
+import { HostCheck } from '../http-common/host-check.js';
+import { oneByOne, Turns } from '../http-common/request-limits.js';
+import { full } from '../listener.js';
+import { Unread } from '../slow-clients.js';
+import { Entrance, type Guest } from '../tls-mux.js';
+import { createApi } from './api.js';
+import { addressIn, type Exchange, type Visitor, Visitors } from './auth.js';
+import { Room } from './connection-admission.js';
+import { Http2 } from './http2.js';
+import { problem } from './problem.js';
+import { servePage } from './ui/files.js';
+import { serveSession } from './ui/login.js';
+import { serveViews } from './ui/routes.js';
+
+/** A slow or silent client may not hold a connection for longer. */
+const HEADERS_TIMEOUT_MS = 10_000;
+const CHECK_MS = 2_000;
+
+export async function openHttpDoor(context: DoorContext): Promise<OpenDoor> {
+  const room = new Room(context.service);
+  const { app, close: endWaiting } = createRoutes(context, room);
+  // The Request and Response of the process stay its own: a member may live in a program of users.
+  const listener = getRequestListener(app.fetch, { overrideGlobalObjects: false });
+  const answer = (request: IncomingMessage, response: ServerResponse) => {
+    request.url = withoutPrefix(request.url!);
+    return listener(request, response);
+  };
+  const timeouts = {
+    headersTimeout: HEADERS_TIMEOUT_MS,
+    requestTimeout: HTTP_REQUEST_MS_MAX,
+    connectionsCheckingInterval: CHECK_MS,
+  };
+  const unread = new Unread(context.service.connections.unread, context.time);
+  const server = createServer(timeouts, oneByOne(answer, unread));
+  server.timeout = HTTP_UNREAD_MS_MAX;
+  const http2 = new Http2(answer, unread, context.time);
+  const entrance = letIn({ server, http2 }, context, room);
+  const address = await listen(server, context.listen);
+  return {
+    address,
+    close: (withinMs) => {
+      entrance.close();
+      endWaiting();
+      return close({ server, http2 }, withinMs, context.time);
+    },
+  };
+}
+
+const OWN = /^\/(ui|api\/v1|now\/(events|services|values))([/?]|$)/;
+const PREFIX = /^\/.*?(?=\/(ui|api\/v1)([/?]|$))/;
+
+/** A proxy may show the page at any place, and leave it to us to take that off. */
+export function withoutPrefix(url: string): string {
+  return OWN.test(url) ? url : url.replace(PREFIX, '');
+}
+
+/** Who is behind a connection, for when it asks for more than a probe does. */
+const guests = new WeakMap<Socket, Guest>();
+/** Without TLS, and not counted yet. */
+const plain = new WeakSet<Socket>();
+
+interface Speakers {
+  readonly server: Server;
+  readonly http2: Http2;
+}
+
+/** HTTP is spoken on each connection once it is known whether it has TLS, and which HTTP its client wants. */
+function letIn(
+  { server, http2 }: Speakers,
+  { tls, logger, time }: DoorContext,
+  room: Room,
+): Entrance {
+  const [speak] = server.listeners('connection');
+  const entrance = new Entrance({
+    ...{ tls, logger, time, protocols: ['h2', 'http/1.1'] },
+    welcome: (guest) => {
+      const { socket } = guest;
+      if (!(socket instanceof TLSSocket)) plain.add(socket);
+      guests.set(socket, guest);
+      if (socket instanceof TLSSocket && socket.alpnProtocol === 'h2') return http2.take(socket);
+      speak!.call(server, socket);
+      if (socket.isPaused()) socket.resume();
+    },
+  });
+  server.removeAllListeners('connection').on('connection', (socket) => {
+    room.add(socket);
+    entrance.take(socket);
+  });
+  return entrance;
+}
+
+/** What to begin with, for whoever asks: he knows the member by the address that he has used. */
+function guide(c: Context): string {
+  const at = addressIn(c.req.url);
+  return `This is a member of a Rollcall cluster: it knows who is there. Ask it:
+
+curl ${at}/now                        what is wrong and since when, how calls go, what has changed
+curl ${at}/now/services/NAME          who serves it, who left and why, who calls it
+curl ${at}/now/values                 values; below it each with who wrote it, why, and what it was
+curl ${at}/api/v1/services/NAME/pick  one that is UP
+curl ${at}/api/v1                     everything for programs
+curl -X PUT '${at}/api/v1/services/NAME/instances/ID?ttl=15s' -d '{"port": 8080}'  registers a server
+
+${at}/ui/ is for browsers, /metrics for Prometheus, /livez and /readyz are for probes.
+`;
+}
+
+/** Exposed for tests, which need no port. */
+export function createRoutes(
+  context: Omit<DoorContext, 'listen'>,
+  room?: Room,
+): { readonly app: Hono<Exchange>; close(): void } {
+  const { service, registry } = context;
+  const api = createApi(context);
+  const app = new Hono<Exchange>();
+  const fault = faultsTo(context.logger);
+  app.onError((error, c) => problem(c, isRollcallError(error) ? error : fault(error)));
+  // Whoever asks whether a member lives may have no certificate, and learns nothing else.
+  app.get('/livez', (c) => c.text('ok\n'));
+  app.get('/readyz', (c) => {
+    const { hasQuorum, isQuarantined, isCorrupt } = service.status();
+    if (isQuarantined) return c.text('in quarantine\n', 503);
+    if (isCorrupt) return c.text('the members hold different states\n', 503);
+    return hasQuorum ? c.text('ok\n') : c.text('no quorum\n', 503);
+  });
+  app.get('/', (c) => {
+    const isBrowser = c.req.header('accept')?.includes('text/html') === true;
+    return isBrowser ? c.body(null, 302, { location: 'ui/' }) : c.text(guide(c));
+  });
+  const visitors = new Visitors(context);
+  const turns = new Turns(context.time, service.connections.unread);
+  const bodies = new SharedCount(HTTP_BODIES_BYTES_MAX);
+  app.use((c, next) => {
+    c.set('turns', turns);
+    c.set('bodies', bodies);
+    return next();
+  });
+  servePage(app);
+  serveSession(app, visitors);
+  app.use(letting(context, visitors, room));
+  app.get('/metrics', async (c) => {
+    const text = await registry.metrics();
+    return c.body(text, 200, { 'content-type': registry.contentType });
+  });
+  app.route('/api/v1', api.routes);
+  const closeViews = serveViews(app, api.parts);
+  app.notFound((c) => problem(c, new RollcallError('NO_NODE', `there is no ${c.req.path}`)));
+  return {
+    app,
+    close: () => {
+      closeViews();
+      api.close();
+    },
+  };
+}
+
+/** Names that addresses lose, with the one before them: another place would be read, or deleted. */
+const DOTS = /^[^?]*\/(\.|%2e){1,2}([/?]|$)/i;
+const NO_DOTS = 'a name in the address must not be "." or ".."';
+
+/** Who asks, before anything else than a probe is answered. */
+function letting(
+  context: Omit<DoorContext, 'listen'>,
+  visitors: Visitors,
+  room?: Room,
+): MiddlewareHandler<Exchange> {
+  const { service, metrics, isMetricsOpen } = context;
+  const hosts = new HostCheck(context);
+  return async (c, next) => {
+    const request = c.env?.incoming;
+    if (request === undefined) return next();
+    const { socket } = request;
+    if (plain.delete(socket)) metrics.plaintext('http', socket);
+    const isForMetrics = c.req.path === '/metrics';
+    if (isForMetrics && isMetricsOpen === true) return next();
+    const { problem: unwelcome, proven = [] } = guests.get(socket) ?? {};
+    const answer = isForMetrics ? refusal : problem;
+    if (DOTS.test(request.url!)) return answer(c, invalid(NO_DOTS));
+    // No token would help him.
+    if (unwelcome !== undefined) return answer(c, new RollcallError('DENIED', unwelcome.message));
+    const visitor = await visitors.identify(request, proven);
+    if (visitor instanceof RollcallError) return answer(c, visitor);
+    const isStranger = isForMetrics || (await isUnknown(service, visitor));
+    // A client without a role gets 401 under any host name, so that the UI offers to sign in.
+    const denial = isStranger ? readerProblem(service, visitor) : undefined;
+    const why = denial ?? hosts.validate(request, visitor.identities);
+    if (why !== undefined) return answer(c, why);
+    if (isForMetrics) return next();
+    c.set('visitor', visitor);
+    return room?.isClient(socket, visitor.identities) === false ? problem(c, full()) : next();
+  };
+}
+
+/** Somebody may have been given a role at another member a moment ago. */
+async function isUnknown({ access }: Service, { identities }: Visitor): Promise<boolean> {
+  if (access.isStranger(identities))
+    await new Promise<void>((resolve) => access.whenCertain(resolve));
+  return access.isStranger(identities);
+}
+
+/** For people, and Prometheus, which shows them what it was told. */
+function refusal(c: Context, error: RollcallError): Response {
+  const text = `${plainText(error)}\n`;
+  if (error.code !== 'UNAUTHENTICATED') return c.text(text, error.retryable ? 503 : 403);
+  return c.text(text, 401, { 'www-authenticate': 'Bearer realm="rollcall_metrics"' });
+}
+
+const HOW = 'show a token, as "authorization: Bearer rct_…", of a role that may "read *"';
+
+/** The metrics name every service: whoever may read `*` may read them. */
+function readerProblem(
+  { access }: Service,
+  { identities, hasProof }: Visitor,
+): RollcallError | undefined {
+  const why = access.problem(identities, 'read', SERVICES_ROOT);
+  if (why === undefined) return undefined;
+  const code = hasProof ? 'DENIED' : 'UNAUTHENTICATED';
+  return new RollcallError(code, `not permitted: ${why}: ${HOW}`);
+}
+
+async function listen(server: Server, at: string): Promise<string> {
+  const { host, port: wanted } = parseHostPort(at)!;
+  await new Promise<void>((resolve, reject) => {
+    server.once('error', reject);
+    server.listen({ host, port: wanted }, resolve);
+  });
+  const { port } = server.address() as AddressInfo;
+  return formatHostPort(host, port);
+}
+
+/** Requests under way may finish; whoever is still there after the time given is cut off. */
+async function close({ server, http2 }: Speakers, withinMs: number, time: Time): Promise<void> {
+  const closed = new Promise<void>((resolve) => server.close(() => resolve()));
+  server.closeIdleConnections();
+  http2.close();
+  const cancel = startTimer(time, withinMs, () => {
+    server.closeAllConnections();
+    http2.cut();
+  });
+  await closed;
+  cancel();
+}

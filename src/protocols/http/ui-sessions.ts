@@ -1,0 +1,105 @@
+/**
+ * The sessions of the web UI at one member. They are kept in memory and are not replicated. A
+ * session keeps the token that opened it, so that every request authenticates that token again.
+ */
+import { createHash, randomBytes } from 'node:crypto';
+import { Tally } from '../../admission/fair-share.js';
+import type { Clock } from '../../lib/environment.js';
+import { UI_SESSION_IDLE_MS_MAX, UI_SESSION_MS_MAX, UI_SESSIONS_MAX } from '../../model/limits.js';
+
+const SECRET_BYTES = 32;
+
+/** Both are needed to find a session. */
+export interface SessionSecrets {
+  /** The value of the HttpOnly cookie. */
+  readonly cookie: string;
+  /** The value that the UI keeps in origin-scoped storage and sends in a header. */
+  readonly key: string;
+}
+
+export interface UiSession {
+  /** The token, in the form of an Authorization header. */
+  readonly authorization: string;
+  /** Restarts the idle timeout. Returns false if the session has ended. */
+  touch(): boolean;
+  close(): void;
+}
+
+interface Entry {
+  readonly session: UiSession;
+  readonly quotaKey: string;
+  readonly openedMs: number;
+  usedMs: number;
+}
+
+export class UiSessions {
+  readonly #clock: Pick<Clock, 'nowMs'>;
+  /** By the hash of their secrets, so that the time of a lookup reveals nothing about them. */
+  readonly #entries = new Map<string, Entry>();
+
+  constructor(clock: Pick<Clock, 'nowMs'>) {
+    this.#clock = clock;
+  }
+
+  /** `quotaKey` is the principal that the session counts against (`holderOf`). */
+  open(authorization: string, quotaKey: string): SessionSecrets {
+    this.#makeRoom();
+    const secrets = { cookie: createSecret(), key: createSecret() };
+    const id = hashSecrets(secrets);
+    const session = {
+      authorization,
+      touch: () => this.#touch(id),
+      close: () => void this.#entries.delete(id),
+    };
+    const nowMs = this.#clock.nowMs();
+    this.#entries.set(id, { session, quotaKey, openedMs: nowMs, usedMs: nowMs });
+    return secrets;
+  }
+
+  /** Returns the session unless it has ended, and restarts its idle timeout. */
+  find(secrets: SessionSecrets): UiSession | undefined {
+    const id = hashSecrets(secrets);
+    return this.#touch(id) ? this.#entries.get(id)!.session : undefined;
+  }
+
+  #touch(id: string): boolean {
+    const entry = this.#entries.get(id);
+    if (entry === undefined) return false;
+    if (this.#isExpired(entry)) {
+      this.#entries.delete(id);
+      return false;
+    }
+    entry.usedMs = this.#clock.nowMs();
+    return true;
+  }
+
+  #isExpired({ openedMs, usedMs }: Entry): boolean {
+    const nowMs = this.#clock.nowMs();
+    return nowMs - usedMs >= UI_SESSION_IDLE_MS_MAX || nowMs - openedMs >= UI_SESSION_MS_MAX;
+  }
+
+  /** A full table evicts the least recently used session of the principal that has the most. */
+  #makeRoom(): void {
+    const counts = new Tally();
+    for (const entry of this.#entries.values()) {
+      if (this.#isExpired(entry)) entry.session.close();
+      else counts.add(entry.quotaKey, 1);
+    }
+    if (this.#entries.size < UI_SESSIONS_MAX) return;
+    const evicted = [...this.#entries.values()].reduce((worst, entry) => {
+      const excess = counts.of(entry.quotaKey) - counts.of(worst.quotaKey);
+      return excess > 0 || (excess === 0 && entry.usedMs < worst.usedMs) ? entry : worst;
+    });
+    evicted.session.close();
+  }
+}
+
+function createSecret(): string {
+  return randomBytes(SECRET_BYTES).toString('base64url');
+}
+
+function hashSecrets({ cookie, key }: SessionSecrets): string {
+  return createHash('sha256')
+    .update(JSON.stringify([cookie, key]))
+    .digest('base64');
+}

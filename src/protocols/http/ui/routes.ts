@@ -1,0 +1,150 @@
+/** What the page asks a member for: views, each as JSON or as a stream. */
+
+import type { Context, Hono } from 'hono';
+import { holderOf } from '../../../admission/fair-share.js';
+import { madeOnce } from '../../../lib/collections/group-by.js';
+import { isRollcallError, RollcallError } from '../../../model/errors.js';
+import { addressIn, type Exchange, type Visitor } from '../auth.js';
+import { EventStream, encodeText, type StreamParts } from '../event-stream.js';
+import { send, sendJson } from '../response.js';
+import { partyOf } from '../routes/request.js';
+import type { Parts } from '../routes/route.js';
+import { pathOf } from '../routes/values.js';
+import type { PageParts } from './data-source.js';
+import type { Query } from './query.js';
+import { eventsText, nowText, serviceText, textOf, valueText, type Writer } from './text.js';
+import { isViewName, type Made, Makings, type ViewName, type Wanted } from './view-cache.js';
+
+interface Text {
+  readonly path: string;
+  readonly name: ViewName;
+  readonly writer: Writer<never>;
+  readonly queryOf: (c: Context<Exchange>) => Query;
+}
+
+/** What people read in a terminal, at the places that the page has. */
+const TEXTS: readonly Text[] = [
+  { path: '/now', name: 'now', writer: nowText, queryOf: () => ({}) },
+  { path: '/now/events', name: 'events', writer: eventsText, queryOf: (c) => c.req.query() },
+  {
+    ...{ path: '/now/services/:name', name: 'service', writer: serviceText },
+    queryOf: (c) => ({ ...c.req.query(), name: c.req.param('name')! }),
+  },
+  {
+    ...{ path: '/now/values/*', name: 'values', writer: valueText },
+    queryOf: (c) => ({ ...c.req.query(), path: pathOf(c, '/now/values') }),
+  },
+];
+
+const TEXT_HEADERS = {
+  ...{ 'content-type': 'text/plain; charset=utf-8', 'cache-control': 'no-cache' },
+  'x-content-type-options': 'nosniff',
+};
+
+/** Gives what ends the streams. */
+export function serveViews(app: Hono<Exchange>, parts: Parts): () => void {
+  const makings = new Makings(parts);
+  const streams = new Streams(makings, parts.streams);
+  app.get('/ui/views/:name', async (c) => {
+    const name = c.req.param('name');
+    if (!isViewName(name)) throw new RollcallError('NO_NODE', `there is no view called "${name}"`);
+    const wanted = wantedBy(c, parts, { name, query: c.req.query() });
+    if (c.req.header('accept')?.includes('text/event-stream')) return streams.open(c, wanted);
+    const { text, tag } = await makings.look(wanted);
+    const headers = { etag: `"${tag}"`, 'cache-control': 'no-cache' };
+    if (c.req.header('if-none-match') === headers.etag) return c.body(null, 304, headers);
+    return sendJson(c, text, headers);
+  });
+  for (const { path, name, writer, queryOf } of TEXTS)
+    app.get(path, async (c) => {
+      const { text } = await makings.look(wantedBy(c, parts, { name, query: queryOf(c) }));
+      return send(c, textOf(writer, JSON.parse(text), addressIn(c.req.url)), TEXT_HEADERS);
+    });
+  return () => {
+    streams.close();
+    makings.close();
+  };
+}
+
+function wantedBy(
+  c: Context<Exchange>,
+  parts: PageParts,
+  view: Pick<Wanted, 'name' | 'query'>,
+): Wanted {
+  const visitor = c.get('visitor');
+  const party = { ...partyOf(c), identities: identitiesOf(visitor, parts) };
+  const looker = { party, isHere: visitor.isHere };
+  return { ...view, looker, holder: holderOf(visitor.identities) };
+}
+
+/** Where no rule speaks of his address, he sees what all see who have shown the same. */
+function identitiesOf({ identities }: Visitor, { context }: PageParts): readonly string[] {
+  const { service } = context;
+  const [address = '', ...proven] = identities;
+  const isOpen = service.status().accessMode === 'open';
+  return isOpen || service.access.isStranger([address]) ? proven : identities;
+}
+
+/** Somebody looks at the time of the last byte, and acts by what he sees: it is never much older than now. */
+const ALIVE_MS = 1_000;
+
+/** Pages go to another member at once. */
+const GOING = 'event: going\ndata: {}\n\n';
+
+/** Encoded once for all who get it. */
+const eventOf = madeOnce(({ tag, text }: Made) =>
+  encodeText(`event: view\nid: ${tag}\ndata: ${text}\n\n`),
+);
+
+/** Views as streams of events. Nobody has a queue: who takes nothing for a while gets the newest view next. */
+class Streams {
+  readonly #makings: Makings;
+  readonly #parts: StreamParts;
+  readonly #open = new Set<EventStream>();
+
+  constructor(makings: Makings, parts: StreamParts) {
+    this.#makings = makings;
+    this.#parts = parts;
+  }
+
+  /** Rejects with why there is nothing to see. */
+  open(c: Context<Exchange>, wanted: Wanted): Promise<Response> {
+    const stream = new EventStream(c, this.#parts, ALIVE_MS);
+    let latest: Made | undefined;
+    let told: Made | undefined;
+    const tell = (): void => {
+      if (latest === undefined || latest === told || stream.isFull) return;
+      told = latest;
+      stream.write(eventOf(latest));
+    };
+    const leave = this.#makings.follow(wanted, {
+      show: (made) => {
+        latest = made;
+        tell();
+      },
+      fail: (error) => {
+        // One that shuts down refuses what it is asked a moment before its pages are told.
+        const isLeaving = told !== undefined && isRollcallError(error, 'UNAVAILABLE');
+        if (isLeaving) stream.end(GOING);
+        else stream.fail(asProblem(error));
+      },
+    });
+    stream.onRoom = tell;
+    this.#open.add(stream);
+    stream.signal.addEventListener('abort', () => {
+      leave();
+      this.#open.delete(stream);
+    });
+    return stream.answer;
+  }
+
+  /** The member stops: pages go to another one at once. */
+  close(): void {
+    for (const stream of this.#open) stream.end(GOING);
+  }
+}
+
+function asProblem(error: unknown): RollcallError {
+  if (isRollcallError(error)) return error;
+  return new RollcallError('INTERNAL', 'internal error of this member: see its log');
+}

@@ -1,0 +1,43 @@
+/** What stands around every view: who looks, through which member, and what he may do. */
+import { DEFAULT_NAMESPACE, fullPath, rootFor } from '../../../model/namespace.js';
+import type { Frame } from '../../../model/ui-views.js';
+import type { Sight } from './data-source.js';
+import { leaderlessSince } from './members.js';
+
+/** `subject`: path of what the view shows. */
+export function frameOf(sight: Sight, subject: string): Frame {
+  const { service, time } = sight;
+  const { cluster, history, self, accessMode } = service.status();
+  const { identities, namespace } = sight.looker.party;
+  const others = service
+    .members()
+    .map(({ status }) => status)
+    .filter(({ name, httpAddress }) => name !== self.name && httpAddress !== '');
+  return {
+    ...{ cluster, clusterId: history.lineage, namespace: namespace || DEFAULT_NAMESPACE },
+    member: self.name,
+    // With or without TLS, as this page has come.
+    others: others.map(({ name, httpAddress }) => ({ name, url: `//${httpAddress}/ui/` })),
+    ...{ time, revision: self.appliedIndex, leaderlessSince: leaderlessSince(sight) },
+    who: identities.find((identity) => !identity.startsWith('ip:')) ?? '',
+    may: {
+      operate: mayDo(sight, 'operate', subject),
+      write: mayDo(sight, 'write', subject),
+      readValues: accessMode === 'enforce' || sight.looker.isHere,
+    },
+    isOpen: accessMode !== 'enforce',
+  };
+}
+
+/** Until rules say who may do what, whoever sits at the member's own machine may do everything there, and others only look. */
+export function mayDo(
+  { service, looker }: Sight,
+  verb: 'write' | 'operate',
+  path: string,
+): boolean {
+  const { party, isHere } = looker;
+  if (service.status().accessMode !== 'enforce') return isHere;
+  return (
+    service.access.problem(party.identities, verb, fullPath(rootFor(party), path)) === undefined
+  );
+}

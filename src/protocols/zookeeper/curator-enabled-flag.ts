@@ -1,0 +1,248 @@
+/**
+ * Sets `enabled: false` in the nodes of instances that must not receive traffic, because clients
+ * that read those nodes, such as Curator, know no other rule. That covers an operator's drain and
+ * what `catalog/routing.ts` leaves out. The tree keeps what each server reported, and its own session
+ * reads that, because it may register again with what it reads.
+ *
+ * One watch of the catalog finds the services in which routing can disable an instance: those with
+ * a split, an instance of weight 0, or a restored one. Only these are decoded and kept in memory.
+ */
+import { attachContained, type CallContext, type CallSink } from '../../api/fault-isolation.js';
+import { refusalIn } from '../../api/operation.js';
+import { settingsOf } from '../../catalog/service-view.js';
+import { splitOf } from '../../catalog/split.js';
+import { decodeInstance, isInstancePath, SERVICES_ROOT } from '../../codec/instance.js';
+import { parseObject } from '../../codec/json.js';
+import type { Cancel } from '../../lib/environment.js';
+import { MEMBER_ITSELF } from '../../model/access.js';
+import { asRevision, type Revision, type SessionId } from '../../model/ids.js';
+import type { NodeStat, Override, TreeNode } from '../../model/node.js';
+import { parentPath } from '../../model/path.js';
+import type { Answer } from '../../server/query.js';
+import type { Attachment, Delivery, WatchScope } from '../../server/service.js';
+import { isConditional, ServiceRouting } from './service-routing.js';
+
+/** Called when clients read other data at these paths, although the tree is unchanged. */
+type Notify = (paths: readonly string[], revision: Revision) => void;
+
+type Update = Extract<Delivery, { readonly type: 'snapshot' | 'events' }>;
+
+/** A service that needs routing, or once did. */
+class TrackedService {
+  readonly path: string;
+  readonly routing = new ServiceRouting();
+  /** The id of the watch of its instances; 0: none. */
+  watch = 0;
+  /** `routing` has all of its instances. */
+  isLoaded = false;
+  /** A client has read an instance that the rule was not yet applied to. */
+  wasReadEarly = false;
+  /** The least `mzxid` of its instances: caches ignore a node whose `mzxid` is unchanged. */
+  changed = 0;
+  cancelRelease: Cancel | undefined;
+
+  constructor(path: string) {
+    this.path = path;
+  }
+}
+
+const CATALOG_WATCH = 1;
+const RETRY_MS = 250;
+/** A rollout that starts each instance at weight 0 must not load the service once for each. */
+const RELEASE_AFTER_MS = 60_000;
+/** Spares parsing the JSON of the instances that `isConditional` would reject. */
+const MAY_BE_CONDITIONAL = /"weight"\s*:\s*-?0|"suspect"\s*:\s*true/;
+
+export class Enabled implements CallSink {
+  readonly #context: CallContext;
+  readonly #notify: Notify;
+  readonly #byPath = new Map<string, TrackedService>();
+  readonly #byWatch = new Map<number, TrackedService>();
+  #attachment: Attachment | undefined;
+  #lastWatch = CATALOG_WATCH;
+  #isClosed = false;
+
+  constructor(context: CallContext, notify: Notify) {
+    this.#context = context;
+    this.#notify = notify;
+  }
+
+  begin(): void {
+    if (this.#isClosed) return;
+    const party = { identities: [MEMBER_ITSELF], ordered: false, isInternal: true };
+    this.#attachment = attachContained(this.#context, party, this);
+    this.#watch(CATALOG_WATCH, SERVICES_ROOT, 'subtree');
+    // After a failure, these may have disabled instances that no longer need to be.
+    for (const path of this.#byPath.keys()) this.#track(path);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const service of this.#byWatch.values()) service.cancelRelease?.();
+    this.#attachment?.close('local');
+  }
+
+  /** The response about the node at `path` for the client of this session. */
+  shown(path: string, answer: Answer, session: SessionId): Answer {
+    const service = this.#byPath.size === 0 ? undefined : this.#byPath.get(parentPath(path) ?? '');
+    const changed = service?.changed ?? 0;
+    if (service !== undefined && service.watch !== 0 && !service.isLoaded)
+      service.wasReadEarly = true;
+    if (answer.type === 'stat' && answer.stat !== undefined && service !== undefined)
+      return { ...answer, stat: notBefore(answer.stat, changed) };
+    if (answer.type !== 'node' || answer.node === undefined) return answer;
+    const { node } = answer;
+    if (service === undefined && node.override === undefined) return answer;
+    const shown = { ...node, stat: notBefore(node.stat, changed) };
+    if (node.stat.owner === session) return { ...answer, node: shown };
+    if (node.override !== undefined) return { ...answer, node: drained(shown, node.override) };
+    return { ...answer, node: service!.routing.isDisabled(path) ? disabled(shown) : shown };
+  }
+
+  deliver(batch: readonly Delivery[]): void {
+    for (const delivery of batch) {
+      if (refusalIn(delivery) !== undefined) return this.fail();
+      if (delivery.type !== 'snapshot' && delivery.type !== 'events') continue;
+      const service = this.#byWatch.get(delivery.watch);
+      if (service !== undefined) this.#onInstances(service, delivery);
+      else if (delivery.watch === CATALOG_WATCH) this.#onCatalog(delivery);
+    }
+  }
+
+  unsentBytes(): number {
+    return 0;
+  }
+
+  /** Disabled instances stay disabled until new watches have loaded their services. */
+  fail(): void {
+    const { ports } = this.#context;
+    const ended = this.#attachment;
+    this.#attachment = undefined;
+    for (const service of [...this.#byWatch.values()]) this.#unwatch(service);
+    ports.defer(() => ended?.close('local'));
+    if (!this.#isClosed) ports.after(RETRY_MS, () => this.begin());
+  }
+
+  #onCatalog(update: Update): void {
+    const { revision } = update.type === 'events' ? update.batch : update;
+    for (const [path, node] of changesIn(update)) {
+      const parent = parentPath(path)!;
+      if (parent === SERVICES_ROOT) this.#onService(path, node, revision);
+      else if (node !== undefined && !this.#byPath.get(parent)?.watch && needsRouting(node))
+        this.#track(parent);
+    }
+  }
+
+  #onService(path: string, node: TreeNode | undefined, revision: Revision): void {
+    const known = this.#byPath.get(path);
+    if (node === undefined) {
+      if (known !== undefined) this.#unwatch(known);
+      this.#byPath.delete(path);
+      return;
+    }
+    const settings = settingsOf(node);
+    const split = splitOf(settings);
+    if (split === undefined && known === undefined) return;
+    const service = this.#track(path);
+    if (known === undefined) service.changed = settings.revision;
+    service.routing.setSplit(split);
+    this.#apply(service, revision);
+  }
+
+  #onInstances(service: TrackedService, update: Update): void {
+    const { routing } = service;
+    if (update.type === 'snapshot') {
+      if (service.isLoaded || update.restarted) routing.clear();
+      service.isLoaded = update.complete;
+    }
+    for (const [path, node] of changesIn(update)) routing.set(path, node && decodeInstance(node));
+    this.#apply(service, update.type === 'events' ? update.batch.revision : update.revision);
+  }
+
+  #apply(service: TrackedService, revision: Revision): void {
+    if (!service.isLoaded) return;
+    const paths = service.routing.update();
+    // An early reader may have cached other data under this very revision.
+    const changed = service.wasReadEarly ? revision + 1 : revision;
+    service.wasReadEarly = false;
+    this.#scheduleRelease(service);
+    if (paths.length === 0) return;
+    service.changed = Math.max(service.changed, changed);
+    this.#notify(paths, revision);
+  }
+
+  #scheduleRelease(service: TrackedService): void {
+    if (service.routing.isNeeded) {
+      service.cancelRelease?.();
+      service.cancelRelease = undefined;
+      return;
+    }
+    const { ports } = this.#context;
+    service.cancelRelease ??= ports.after(RELEASE_AFTER_MS, () => this.#unwatch(service));
+  }
+
+  #track(path: string): TrackedService {
+    const service = this.#byPath.get(path) ?? new TrackedService(path);
+    this.#byPath.set(path, service);
+    if (service.watch !== 0) return service;
+    const watch = ++this.#lastWatch;
+    service.watch = watch;
+    this.#byWatch.set(watch, service);
+    // A sink must not call back.
+    this.#context.ports.defer(() => {
+      if (service.watch === watch) this.#watch(watch, path, 'children');
+    });
+    return service;
+  }
+
+  #watch(watch: number, path: string, scope: WatchScope): void {
+    this.#attachment?.submit([
+      { type: 'watch', id: watch, watch, timeoutMs: 0, path, scope, start: 'snapshot' },
+    ]);
+  }
+
+  #unwatch(service: TrackedService): void {
+    const { watch } = service;
+    if (watch === 0) return;
+    this.#byWatch.delete(watch);
+    service.watch = 0;
+    service.isLoaded = false;
+    service.routing.clear();
+    service.cancelRelease?.();
+    service.cancelRelease = undefined;
+    this.#context.ports.defer(() => this.#attachment?.submit([{ type: 'unwatch', watch }]));
+  }
+}
+
+/** Paths with their nodes; undefined for a node that was deleted. */
+function changesIn(update: Update): (readonly [string, TreeNode | undefined])[] {
+  if (update.type === 'snapshot') return update.nodes.map((node) => [node.path, node]);
+  const { events } = update.batch;
+  return events.map((event) => [event.path, event.type === 'deleted' ? undefined : event]);
+}
+
+function needsRouting(node: TreeNode): boolean {
+  if (!isInstancePath(node.path)) return false;
+  const { buffer, byteOffset, length } = node.data;
+  const text = Buffer.from(buffer, byteOffset, length).toString('latin1');
+  const instance = MAY_BE_CONDITIONAL.test(text) ? decodeInstance(node) : undefined;
+  return instance !== undefined && isConditional(instance);
+}
+
+function notBefore(stat: NodeStat, revision: number): NodeStat {
+  return { ...stat, modifyRevision: asRevision(Math.max(stat.modifyRevision, revision)) };
+}
+
+/** Callers take a node that shows the same revision for the same. So it never shows the one that it has when the override is lifted. */
+function drained(node: TreeNode, { revision }: Override): TreeNode {
+  const { stat } = node;
+  const modifyRevision = asRevision(Math.max(revision, stat.modifyRevision - 1));
+  return disabled({ ...node, stat: { ...stat, modifyRevision } });
+}
+
+function disabled(node: TreeNode): TreeNode {
+  const said = parseObject(node.data);
+  if (said === undefined) return node;
+  const data = Buffer.from(JSON.stringify({ ...said, enabled: false }));
+  return { ...node, data, stat: { ...node.stat, dataLength: data.length } };
+}

@@ -1,0 +1,121 @@
+/**
+ * The instances of one service that the routing rule keeps from receiving traffic although their
+ * own state allows it. Instances that the rule cannot tell apart form one group, and the rule is
+ * applied to the groups, so the cost of a change does not depend on the size of the service. Pure.
+ */
+import {
+  effectiveInstances,
+  type Routable,
+  receivesTraffic,
+  route,
+} from '../../catalog/routing.js';
+import { sideOf } from '../../catalog/split.js';
+import type { Split } from '../../model/split.js';
+
+interface Group {
+  readonly key: string;
+  /** Any one of its instances. */
+  readonly sample: Routable;
+  readonly instances: Map<string, Routable>;
+  isDisabled: boolean;
+}
+
+/** Whether, without a split, it depends on the other instances if this one receives traffic. */
+export function isConditional({ weight, restored }: Routable): boolean {
+  return weight === 0 || restored === true;
+}
+
+export class ServiceRouting {
+  #split: Split | undefined;
+  readonly #groups = new Map<string, Group>();
+  readonly #groupOf = new Map<string, Group>();
+  /** Paths, as of the last `update`. */
+  readonly #disabled = new Set<string>();
+  /** Paths that were set since the last `update`. */
+  readonly #touched = new Set<string>();
+
+  /** Whether a change of one instance can disable or enable another. */
+  get isNeeded(): boolean {
+    if (this.#split !== undefined) return true;
+    return [...this.#groups.values()].some(({ sample }) => isConditional(sample));
+  }
+
+  isDisabled(path: string): boolean {
+    return this.#disabled.has(path);
+  }
+
+  setSplit(split: Split | undefined): void {
+    const isSameSides = split?.tag === this.#split?.tag && split?.value === this.#split?.value;
+    this.#split = split;
+    if (isSameSides) return;
+    const all = [...this.#groups.values()].flatMap(({ instances }) => [...instances]);
+    this.clear();
+    for (const [path, instance] of all) this.set(path, instance);
+  }
+
+  /** `instance` undefined: the node is gone, or holds no instance. */
+  set(path: string, instance: Routable | undefined): void {
+    const former = this.#groupOf.get(path);
+    former?.instances.delete(path);
+    if (former?.instances.size === 0) this.#groups.delete(former.key);
+    this.#groupOf.delete(path);
+    this.#touched.add(path);
+    if (instance === undefined || !isCandidate(instance)) return;
+    const { state, weight, tags, suspect, restored } = instance;
+    const routable = { state, weight, tags, ...(suspect && restored && { suspect, restored }) };
+    const group = this.#groupFor(routable);
+    group.instances.set(path, routable);
+    this.#groupOf.set(path, group);
+  }
+
+  /** Removes all instances. `isDisabled` keeps its results until the next `update`. */
+  clear(): void {
+    this.#groups.clear();
+    this.#groupOf.clear();
+    for (const path of this.#disabled) this.#touched.add(path);
+  }
+
+  /** Applies the rule. Returns the paths of the instances that it has disabled or enabled. */
+  update(): string[] {
+    const groups = [...this.#groups.values()];
+    const samples = groups.map((group) => {
+      return { ...group.sample, multiplicity: group.instances.size, group };
+    });
+    const effective = effectiveInstances(samples, this.#split, { maxWeight: 'none' });
+    const enabled = new Set(effective.filter(receivesTraffic).map(({ group }) => group));
+    for (const group of groups) {
+      if (group.isDisabled !== enabled.has(group)) continue;
+      group.isDisabled = !group.isDisabled;
+      for (const path of group.instances.keys()) this.#touched.add(path);
+    }
+    const changed: string[] = [];
+    for (const path of this.#touched) {
+      const group = this.#groupOf.get(path);
+      const isDisabled = group?.isDisabled === true;
+      if (isDisabled === this.#disabled.has(path)) continue;
+      if (isDisabled) this.#disabled.add(path);
+      else this.#disabled.delete(path);
+      // An instance that has left or failed has an event of its own.
+      if (group !== undefined) changed.push(path);
+    }
+    this.#touched.clear();
+    return changed;
+  }
+
+  #groupFor(sample: Routable): Group {
+    const side = this.#split && sideOf(sample, this.#split);
+    const key = `${side} ${sample.weight > 0} ${sample.restored}`;
+    const group = this.#groups.get(key) ?? { key, sample, instances: new Map(), isDisabled: false };
+    this.#groups.set(key, group);
+    return group;
+  }
+}
+
+/**
+ * Whether ZooKeeper's clients would call the instance if it were the only one. They cannot call a
+ * suspect that timed out: its node is either hidden or disabled.
+ */
+function isCandidate(instance: Routable): boolean {
+  if (instance.suspect === true && instance.restored !== true) return false;
+  return route([instance]).endpoints.length > 0;
+}

@@ -1,0 +1,358 @@
+/**
+ * Callers known by JWTs of issuers that the cluster trusts. A token is checked once, which takes a while; who it names is
+ * remembered until it ends, its issuer is trusted no more, or has other keys.
+ */
+
+import { createHash } from 'node:crypto';
+import type {
+  JSONWebKeySet,
+  JWTPayload,
+  JWTVerifyGetKey,
+  JWTVerifyOptions,
+  JWTVerifyResult,
+} from 'jose';
+import { CONTROL, textProblem } from '../../codec/fields.js';
+import { hasKeys, keysUrlProblem } from '../../codec/issuer.js';
+import { madeOnce } from '../../lib/collections/group-by.js';
+import type { Logger } from '../../lib/environment.js';
+import type { Bearer, IssuerRule } from '../../model/access.js';
+import { RollcallError } from '../../model/errors.js';
+import {
+  JWKS_AGE_MS,
+  JWKS_BYTES_MAX,
+  JWKS_FETCH_MS_MAX,
+  JWKS_PAUSE_MS,
+  JWT_CHECKS_MAX,
+  JWT_LEEWAY_MS,
+  JWTS_KNOWN_MAX,
+  JWTS_VERIFIED_AT_ONCE,
+} from '../../model/limits.js';
+
+export interface JwtPorts extends KeyPorts {
+  readonly access: { readonly issuers: ReadonlyMap<string, IssuerRule> };
+  /** Milliseconds since 1970. */
+  wallMs(): number;
+}
+
+type Checked = Bearer | RollcallError;
+
+interface Known {
+  readonly bearer: Bearer;
+  readonly issuer: Issuer;
+  readonly keys: JWTVerifyGetKey;
+}
+
+interface Issuer {
+  readonly name: string;
+  readonly rule: IssuerRule;
+}
+
+interface Shown {
+  readonly token: string;
+  readonly hash: string;
+}
+
+/** A key that verifies must not sign: with a shared secret, or none, anybody could make tokens. */
+const ALGORITHMS = [
+  ...['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512'],
+  ...['ES256', 'ES384', 'ES512', 'EdDSA', 'Ed25519'],
+];
+
+const UNPROVEN = 'no issuer that this cluster trusts has signed this JWT for it';
+/** Characters of what a JWT says of itself: a header holds thousands. */
+const CLAIM_SHOWN_MAX = 200;
+
+export class JwtBearers {
+  readonly #ports: JwtPorts;
+  readonly #keysOf = madeOnce((rule: IssuerRule) => new IssuerKeys(rule, this.#ports));
+  /** By the hash of the token, the oldest first: nobody finds tokens in the memory of a member. */
+  readonly #known = new Map<string, Known>();
+  readonly #underWay = new Map<string, Promise<Checked>>();
+  readonly #lanes: Promise<unknown>[] = Array(JWTS_VERIFIED_AT_ONCE).fill(Promise.resolve());
+  #begun = 0;
+
+  constructor(ports: JwtPorts) {
+    this.#ports = ports;
+  }
+
+  /** UNAUTHENTICATED for a token that is worth nothing, UNAVAILABLE when that cannot be told now. */
+  identify(token: string): Checked | Promise<Checked> {
+    const hash = createHash('sha256').update(token).digest('base64');
+    const known = this.#known.get(hash);
+    if (known !== undefined && this.#isGood(known)) return known.bearer;
+    this.#known.delete(hash);
+    const underWay = this.#underWay.get(hash);
+    if (underWay !== undefined) return underWay;
+    if (this.#underWay.size >= JWT_CHECKS_MAX)
+      return new RollcallError('OVERLOADED', 'too many new tokens at once: try again');
+    const check = this.#check({ token, hash }).finally(() => this.#underWay.delete(hash));
+    this.#underWay.set(hash, check);
+    return check;
+  }
+
+  #isGood({ bearer, issuer, keys }: Known): boolean {
+    const { access } = this.#ports;
+    const isTrusted = access.issuers.get(issuer.name) === issuer.rule;
+    return (
+      isTrusted && this.#keysOf(issuer.rule).known === keys && bearer.endsAt > this.#ports.wallMs()
+    );
+  }
+
+  async #check(shown: Shown): Promise<Checked> {
+    const issuer = await this.#issuerOf(shown);
+    if (issuer instanceof RollcallError) return issuer;
+    const source = this.#keysOf(issuer.rule);
+    const { known } = source;
+    const checked = known && (await this.#verify(shown, issuer, known));
+    if (checked !== undefined) return checked;
+    // None are known yet, or the issuer signs with a new one.
+    const keys = await source.renew();
+    if (keys instanceof RollcallError) return keys;
+    const unknown = `${issuer.rule.issuer} has no key such as it is signed with`;
+    return (
+      (await this.#verify(shown, issuer, keys)) ?? unproven(unknown, await claimsOf(shown.token))
+    );
+  }
+
+  /** A few at a time: anybody may show tokens, and the log of this member waits for the same threads. */
+  #inTurn<T>(verify: () => Promise<T>): Promise<T> {
+    const lane = this.#begun++ % this.#lanes.length;
+    const verified = this.#lanes[lane]!.then(verify);
+    this.#lanes[lane] = verified.catch(() => {});
+    return verified;
+  }
+
+  #remember(hash: string, known: Known): void {
+    if (this.#known.size >= JWTS_KNOWN_MAX) this.#known.delete(this.#known.keys().next().value!);
+    this.#known.set(hash, known);
+  }
+
+  /** By what the token says of itself, which is not proven yet. */
+  async #issuerOf({ token }: Shown): Promise<Issuer | RollcallError> {
+    const { iss, aud = [] } = (await claimsOf(token)) ?? {};
+    if (iss === undefined) return refused(noToken(token));
+    const audiences = [aud].flat();
+    for (const [name, rule] of this.#ports.access.issuers)
+      if (rule.issuer === iss && audiences.includes(rule.audience)) return { name, rule };
+    const why = `no issuer "${iss}" is trusted here for tokens to "${audiences.join('", "')}": see \`rollcall access issuer\``;
+    return unproven(why, { iss, aud });
+  }
+
+  /** Undefined: the keys lack the one that it is signed with. */
+  async #verify(
+    { token, hash }: Shown,
+    issuer: Issuer,
+    keys: JWTVerifyGetKey,
+  ): Promise<Checked | undefined> {
+    const { name, rule } = issuer;
+    const { errors } = await import('jose');
+    const terms = {
+      ...{ issuer: rule.issuer, audience: rule.audience, algorithms: ALGORITHMS },
+      clockTolerance: JWT_LEEWAY_MS / 1000,
+      currentDate: new Date(this.#ports.wallMs()),
+      requiredClaims: ['exp', 'sub'],
+    };
+    try {
+      const { payload } = await this.#inTurn(() => verifyWithAny(token, keys, terms));
+      const bearer = bearerOf(name, payload);
+      if (!(bearer instanceof RollcallError)) this.#remember(hash, { bearer, issuer, keys });
+      return bearer;
+    } catch (error) {
+      if (error instanceof errors.JWKSNoMatchingKey) return undefined;
+      const { message } = error as Error;
+      // Its claims are looked at once its signature is known to be good.
+      const isSigned =
+        error instanceof errors.JWTExpired || error instanceof errors.JWTClaimValidationFailed;
+      return isSigned
+        ? refused(`the JWT is not accepted here: ${message}`)
+        : unproven(message, await claimsOf(token));
+    }
+  }
+}
+
+/**
+ * A token need not name its key: then each is tried that fits its algorithm. Rejects as `jwtVerify` does, and with
+ * JWKSNoMatchingKey when none of them has signed it, since a newer one may have.
+ */
+async function verifyWithAny(
+  token: string,
+  keys: JWTVerifyGetKey,
+  terms: JWTVerifyOptions,
+): Promise<JWTVerifyResult> {
+  const { decodeProtectedHeader, errors, jwtVerify } = await import('jose');
+  const isOther = (error: unknown): boolean =>
+    error instanceof errors.JWSSignatureVerificationFailed;
+  try {
+    return await jwtVerify(token, keys, terms);
+  } catch (error) {
+    if (error instanceof errors.JWKSMultipleMatchingKeys) {
+      for await (const key of error) {
+        const verified = await jwtVerify(token, key, terms).catch((problem: unknown) => {
+          if (!isOther(problem)) throw problem;
+        });
+        if (verified !== undefined) return verified;
+      }
+    } else if (!isOther(error) || decodeProtectedHeader(token).kid !== undefined) throw error;
+    throw new errors.JWKSNoMatchingKey();
+  }
+}
+
+async function claimsOf(token: string): Promise<JWTPayload | undefined> {
+  const { decodeJwt } = await import('jose');
+  try {
+    return decodeJwt(token);
+  } catch {
+    return undefined;
+  }
+}
+
+function bearerOf(issuer: string, { sub, exp }: JWTPayload): Checked {
+  const identity = `jwt:${issuer}:${sub}`;
+  if (typeof sub !== 'string' || sub === '' || CONTROL.test(sub))
+    return refused('the JWT has a subject (sub) that is no name');
+  const problem = textProblem('the subject (sub)', identity);
+  return problem === undefined
+    ? { identity, endsAt: exp! * 1000 + JWT_LEEWAY_MS }
+    : refused(problem);
+}
+
+function refused(text: string): RollcallError {
+  return new RollcallError('UNAUTHENTICATED', text);
+}
+
+function noToken(text: string): string {
+  return text.startsWith('rct_')
+    ? 'this token (rct_…) is incomplete or mistyped'
+    : 'this is neither a token of Rollcall (rct_…) nor a JWT';
+}
+
+/**
+ * Anybody can write a JWT: who shows one that nobody has signed hears what it says itself, and nothing of whom the cluster
+ * trusts for which audience. `why`: for the log.
+ */
+function unproven(why: string, { iss, aud = [] }: JWTPayload = {}): RollcallError {
+  const said = `it names the issuer ${quoted(iss)} and the audience ${quoted([aud].flat().join(', '))}`;
+  const text = `${UNPROVEN}: ${said}; the log of the member says what is wrong`;
+  return new RollcallError('UNAUTHENTICATED', text, { cause: new Error(why) });
+}
+
+const quoted = (claim: unknown): string =>
+  JSON.stringify(String(claim).slice(0, CLAIM_SHOWN_MAX).toWellFormed());
+
+interface KeyPorts {
+  readonly logger: Logger;
+  /** Monotonic. */
+  nowMs(): number;
+}
+
+/**
+ * The public keys of one issuer. Where its rule does not hold them they are read from the issuer, and read again when they
+ * are old or when one is missing. What is known stays good while the issuer does not answer.
+ */
+class IssuerKeys {
+  readonly #rule: IssuerRule;
+  readonly #ports: KeyPorts;
+  #known: JWTVerifyGetKey | undefined;
+  #text = '';
+  #askedAt = Number.NEGATIVE_INFINITY;
+  #answer: Promise<JWTVerifyGetKey | RollcallError> | undefined;
+  /** Why the last question failed. */
+  #problem: string | undefined;
+
+  constructor(rule: IssuerRule, ports: KeyPorts) {
+    this.#rule = rule;
+    this.#ports = ports;
+  }
+
+  /** Another object after each change of the keys. Old ones are asked for again meanwhile. */
+  get known(): JWTVerifyGetKey | undefined {
+    if (!hasKeys(this.#rule.keys) && this.#ports.nowMs() - this.#askedAt > JWKS_AGE_MS)
+      void this.renew();
+    return this.#known;
+  }
+
+  /** When none are known, or not the right one. UNAVAILABLE: the issuer does not answer, or did so a moment ago. */
+  renew(): Promise<JWTVerifyGetKey | RollcallError> {
+    this.#answer ??= this.#ask().finally(() => {
+      this.#answer = undefined;
+    });
+    return this.#answer;
+  }
+
+  async #ask(): Promise<JWTVerifyGetKey | RollcallError> {
+    const { keys } = this.#rule;
+    const isGiven = hasKeys(keys);
+    const waitMs = this.#askedAt + JWKS_PAUSE_MS - this.#ports.nowMs();
+    if (!isGiven && waitMs > 0) return this.#unavailable(waitMs);
+    this.#askedAt = this.#ports.nowMs();
+    try {
+      const taken = await this.#take(isGiven ? keys : await readKeys(this.#rule));
+      this.#note(undefined);
+      return taken;
+    } catch (error) {
+      this.#note(reasonOf(error));
+      return this.#unavailable(JWKS_PAUSE_MS);
+    }
+  }
+
+  async #take(text: string): Promise<JWTVerifyGetKey> {
+    if (this.#known !== undefined && text === this.#text) return this.#known;
+    const { createLocalJWKSet } = await import('jose');
+    this.#known = createLocalJWKSet(JSON.parse(text) as JSONWebKeySet);
+    this.#text = text;
+    return this.#known;
+  }
+
+  /** Anybody can write a JWT, and hears no more than that says: where the keys are is for the log. */
+  #unavailable(retryAfterMs: number): RollcallError {
+    const { issuer, keys } = this.#rule;
+    const why = this.#problem ?? 'they were read a moment ago, and this one was not among them';
+    const told = keys === '' ? why : why.replaceAll(keys, 'the URL of its keys');
+    const text = `the key of this token cannot be read from ${issuer} now: ${told}`;
+    return new RollcallError('UNAVAILABLE', text, {
+      retryAfterMs,
+      reason: 'ISSUER_KEYS_UNAVAILABLE',
+    });
+  }
+
+  #note(problem: string | undefined): void {
+    const { issuer } = this.#rule;
+    const what = { event: 'access.issuer' as const, issuer, why: problem };
+    if (problem !== undefined && problem !== this.#problem)
+      this.#ports.logger.warn(what, 'the keys of an issuer cannot be read: those known stay good');
+    else if (problem === undefined && this.#problem !== undefined)
+      this.#ports.logger.info(what, 'the keys of an issuer are read again');
+    this.#problem = problem;
+  }
+}
+
+async function readKeys({ issuer, keys }: IssuerRule): Promise<string> {
+  const signal = AbortSignal.timeout(JWKS_FETCH_MS_MAX);
+  if (keys !== '') return read(keys, signal);
+  const place = `${issuer.replace(/\/$/, '')}/.well-known/openid-configuration`;
+  const found = JSON.parse(await read(place, signal));
+  if (found?.issuer !== issuer) throw new Error(`${place} is of another issuer: ${found?.issuer}`);
+  return read(String(found.jwks_uri), signal);
+}
+
+async function read(url: string, signal: AbortSignal): Promise<string> {
+  const problem = keysUrlProblem(url);
+  if (problem !== undefined) throw new Error(problem);
+  const response = await fetch(url, { signal, redirect: 'error' });
+  const pieces: Uint8Array[] = [];
+  let bytes = 0;
+  for await (const piece of response.body ?? []) {
+    bytes += piece.length;
+    if (bytes > JWKS_BYTES_MAX) throw new Error(`${url} answers more than ${JWKS_BYTES_MAX} bytes`);
+    pieces.push(piece);
+  }
+  if (!response.ok) throw new Error(`${url} answers with status ${response.status}`);
+  return Buffer.concat(pieces).toString();
+}
+
+function reasonOf(error: unknown): string {
+  if (!(error instanceof Error)) return String(error);
+  if (error.name === 'TimeoutError') return `no answer in ${JWKS_FETCH_MS_MAX} ms`;
+  const cause = error.cause as NodeJS.ErrnoException | undefined;
+  return cause?.code ?? cause?.message ?? error.message;
+}

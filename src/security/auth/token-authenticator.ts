@@ -1,0 +1,161 @@
+/**
+ * Who a caller is by the token that he shows, as "Bearer rct_NAME.SECRET" or "Bearer JWT", at whatever door. Of the first the
+ * cluster knows the hash. Whether it has ended is judged here, by this member's clock. Whoever shows wrong ones again and again
+ * hears so later and later; a right one is never made to wait, so nobody can lock out its bearer.
+ */
+import { createHash, timingSafeEqual } from 'node:crypto';
+import { parseToken } from '../../codec/token.js';
+import type { Logger } from '../../lib/environment.js';
+import {
+  type Bearer,
+  type IssuerRule,
+  memberNamed,
+  OWNER_TOKEN,
+  type TokenRule,
+} from '../../model/access.js';
+import { RollcallError } from '../../model/errors.js';
+import { RefusalLog } from '../log-throttle.js';
+import { Patience } from './failure-backoff.js';
+import { JwtBearers } from './jwt-authenticator.js';
+
+export interface BearerTerms {
+  /** Its name. */
+  readonly member: string;
+  readonly access: {
+    token(name: string): TokenRule | undefined;
+    readonly issuers: ReadonlyMap<string, IssuerRule>;
+    whenCertain(judge: () => void): void;
+  };
+  /** SHA-256 of the token in the member's data directory. Left out: there is none. */
+  readonly ownerHash?: string | undefined;
+  readonly metrics: { loginFailed(): void };
+  readonly logger: Logger;
+  readonly ports: {
+    /** Monotonic. */
+    nowMs(): number;
+    /** Milliseconds since 1970. */
+    wallMs(): number;
+    after(ms: number, act: () => void): unknown;
+  };
+}
+
+export interface Stranger {
+  readonly address: string;
+  /** On this machine. */
+  readonly isLocal: boolean;
+}
+
+interface Login extends Stranger {
+  /** What he showed, for the log. */
+  readonly what: string;
+  readonly fromMs: number;
+}
+
+/** Later, for a JWT that was not seen before, and for wrong ones. */
+export type Identified = Bearer | RollcallError | Promise<Bearer | RollcallError>;
+
+const NO_HASH = Buffer.alloc(32);
+
+type ShownToken = NonNullable<ReturnType<typeof parseToken>>;
+
+/** Clients leave a member that is silent for 450 ms, and would never read what is wrong with their token. */
+const REFUSAL_WAIT_MS_MAX = 300;
+const SCHEME = /^bearer +/i;
+/** Characters in the log of what a stranger says: a header holds thousands. */
+const NAME_SHOWN_MAX = 64;
+const PROBLEM_SHOWN_MAX = 500;
+/** The same for a name that is unknown and for a secret that is wrong. */
+const UNKNOWN = 'this token is not known here: it was revoked, or belongs to another cluster';
+const OWNER_ELSEWHERE =
+  'the token in a data directory works only on the machine of its member, and changes with each start: read the file again';
+
+export class Bearers {
+  readonly #terms: BearerTerms;
+  readonly #jwts: JwtBearers;
+  readonly #patience = new Patience(REFUSAL_WAIT_MS_MAX);
+  readonly #refusals = new RefusalLog();
+
+  constructor(terms: BearerTerms) {
+    const { access, logger, ports } = terms;
+    this.#terms = terms;
+    this.#jwts = new JwtBearers({
+      ...{ access, logger },
+      nowMs: () => ports.nowMs(),
+      wallMs: () => ports.wallMs(),
+    });
+  }
+
+  /** UNAUTHENTICATED for a token that is none, or is worth nothing any more. */
+  identify(header: string, from: Stranger): Identified {
+    if (!SCHEME.test(header)) return refused('authorization must be "Bearer TOKEN"');
+    const text = header.replace(SCHEME, '');
+    const shown = parseToken(text);
+    const what = shown === undefined ? 'a token' : `token ${shown.name.slice(0, NAME_SHOWN_MAX)}`;
+    const by = { ...from, what, fromMs: this.#terms.ports.nowMs() };
+    const found = shown === undefined ? this.#jwts.identify(text) : this.#bearerOf(shown, from);
+    if (found instanceof Promise) return found.then((later) => this.#judged(later, by));
+    return this.#judged(found, by);
+  }
+
+  /** When the token that somebody has shown is over because another took its place, by the rules as they are; Infinity: none has. */
+  replacedAt(header: string): number {
+    const shown = parseToken(header.replace(SCHEME, ''));
+    const known = shown && this.#terms.access.token(shown.name);
+    if (known === undefined || isHashOf(known.hash, shown!.secret)) return Number.POSITIVE_INFINITY;
+    const { former } = known;
+    return isHashOf(former?.hash, shown!.secret) ? former!.endsAt : 0;
+  }
+
+  /** One that is not known here may have been made at another member a moment ago. */
+  #bearerOf(shown: ShownToken, by: Stranger): Identified {
+    const found = this.#knownBearer(shown, by);
+    if (!(found instanceof RollcallError)) return found;
+    return new Promise((resolve) =>
+      this.#terms.access.whenCertain(() => resolve(this.#knownBearer(shown, by))),
+    );
+  }
+
+  #knownBearer({ name, secret }: ShownToken, { isLocal }: Stranger): Bearer | RollcallError {
+    const { member, access, ownerHash, ports } = this.#terms;
+    if (name === OWNER_TOKEN) {
+      const isOwner = isLocal && isHashOf(ownerHash, secret);
+      return isOwner ? { identity: memberNamed(member), endsAt: 0 } : refused(OWNER_ELSEWHERE);
+    }
+    const known = access.token(name);
+    const isCurrent = isHashOf(known?.hash, secret);
+    const isFormer = isHashOf(known?.former?.hash, secret);
+    if (!isCurrent && !isFormer) return refused(UNKNOWN);
+    const { endsAt } = isCurrent ? known! : known!.former!;
+    if (endsAt > 0 && endsAt <= ports.wallMs()) {
+      const text = `token ${name} ended ${new Date(endsAt).toISOString()}: make another`;
+      return new RollcallError('UNAUTHENTICATED', text, { reason: 'TOKEN_EXPIRED' });
+    }
+    return { identity: `token:${name}`, endsAt };
+  }
+
+  #judged(found: Bearer | RollcallError, { address, what, fromMs }: Login): Identified {
+    if (!(found instanceof RollcallError) || found.code !== 'UNAUTHENTICATED') return found;
+    const { ports, logger, metrics } = this.#terms;
+    metrics.loginFailed();
+    const nowMs = ports.nowMs();
+    const { message } = found.cause instanceof Error ? found.cause : found;
+    const problem = `${what}: ${message}`.slice(0, PROBLEM_SHOWN_MAX);
+    if (this.#refusals.isNews({ peer: `${address}:`, problem }, nowMs))
+      logger.warn({ event: 'access.login', peer: address, problem }, 'refused a caller');
+    const waitMs = this.#patience.failed([`from ${address}`, what], nowMs) - (nowMs - fromMs);
+    return waitMs <= 0
+      ? found
+      : new Promise((resolve) => ports.after(waitMs, () => resolve(found)));
+  }
+}
+
+/** Takes as long where there is none: the time must not tell whether there is a token of that name. */
+function isHashOf(hash: string | undefined, secret: string): boolean {
+  const known = hash === undefined ? NO_HASH : Buffer.from(hash, 'hex');
+  const isEqual = timingSafeEqual(createHash('sha256').update(secret).digest(), known);
+  return isEqual && hash !== undefined;
+}
+
+function refused(text: string): RollcallError {
+  return new RollcallError('UNAUTHENTICATED', text);
+}

@@ -1,0 +1,238 @@
+/**
+ * A certificate, its key and the CAs to trust, read from files and checked before anybody uses them: Node takes
+ * most faults without a word and then trusts nobody, or is trusted by nobody.
+ */
+import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
+import { readFile, stat } from 'node:fs/promises';
+import { createSecureContext } from 'node:tls';
+import { Secret } from '../../lib/secret.js';
+import { invalid, isRollcallError } from '../../model/errors.js';
+import { CREDENTIAL_FILE_BYTES_MAX } from '../../model/limits.js';
+import { identitiesOf, type MemberIdentity, memberUri, proves } from './uri-identity.js';
+
+/** Paths of PEM files. */
+export interface CredentialFiles {
+  /** The certificate, and after it those between it and its CA. */
+  readonly cert: string;
+  readonly key: string;
+  /** Whoever has a certificate of one of these is trusted. */
+  readonly ca: string;
+}
+
+/** PEM texts as node:tls takes them, and what the certificate says. */
+export interface Credentials {
+  readonly cert: string;
+  readonly key: Secret;
+  readonly ca: string;
+  readonly identities: readonly MemberIdentity[];
+  /** When it is good, milliseconds since 1970. */
+  readonly beginsAt: number;
+  readonly endsAt: number;
+}
+
+const KEY = /-----BEGIN ([A-Z ]*)PRIVATE KEY-----[^-]+(?:-[^-]+)*-----END \1PRIVATE KEY-----/;
+
+/**
+ * `now`: milliseconds since 1970. `member`: who must be able to prove itself with them. Throws INVALID_ARGUMENT
+ * with the file that is wrong and what to do.
+ */
+export async function readCredentials(
+  files: CredentialFiles,
+  now: number,
+  member?: MemberIdentity,
+): Promise<Credentials> {
+  return checkCredentials(await readFiles(files), { files, now, member });
+}
+
+/** Their texts, unchecked. */
+export async function readFiles({ cert, key, ca }: CredentialFiles): Promise<CredentialFiles> {
+  const read = await Promise.allSettled([cert, key, ca].map(readText));
+  const texts = read.flatMap((one) => (one.status === 'fulfilled' ? one.value : []));
+  const [certText, keyText, caText] = texts;
+  if (texts.length === read.length) return { cert: certText!, key: keyText!, ca: caText! };
+  const problems = read.flatMap((one) => (one.status === 'rejected' ? one.reason.message : []));
+  throw invalid(problems.map((text) => text.replace('INVALID_ARGUMENT: ', '')).join('; '));
+}
+
+/** Of a small file. Throws INVALID_ARGUMENT when it is none. */
+export async function readText(path: string): Promise<string> {
+  try {
+    // Not opened before: a pipe without a writer would never end that.
+    const found = await stat(path);
+    if (!found.isFile()) throw invalid(`${path} is not a file`);
+    if (found.size > CREDENTIAL_FILE_BYTES_MAX)
+      throw invalid(`${path} has ${found.size} bytes: this is no file of certificates`);
+    return await readFile(path, 'utf8');
+  } catch (error) {
+    if (isRollcallError(error)) throw error;
+    const { code, message } = error as NodeJS.ErrnoException;
+    throw invalid(code === 'ENOENT' ? `${path} is not there` : message);
+  }
+}
+
+interface Terms {
+  /** For messages: the texts come from there. */
+  readonly files: CredentialFiles;
+  readonly now: number;
+  readonly member: MemberIdentity | undefined;
+}
+
+export function checkCredentials(texts: CredentialFiles, terms: Terms): Credentials {
+  const { files, now, member } = terms;
+  const { chain, key } = pairIn(texts, files);
+  const [own] = chain;
+  throwProblem(files.cert, datesProblem(own, now));
+  if (member !== undefined) checkMember(own, files.cert, member);
+  const authorities = certificatesIn(texts.ca, files.ca);
+  checkAuthorities(authorities, files.ca, now);
+  checkTrusted(chain, authorities, files);
+  const pem = {
+    cert: chain.map(String).join('\n'),
+    key,
+    ca: authorities.map(String).join('\n'),
+  };
+  checkUse({ ...pem, key: key.reveal() }, files);
+  return {
+    ...pem,
+    identities: identitiesOf(own.subjectAltName),
+    beginsAt: Date.parse(own.validFrom),
+    endsAt: Date.parse(own.validTo),
+  };
+}
+
+/** A certificate, with those between it and its CA, and its key, in PEM. `files`: for messages. */
+export function pairIn(texts: Pick<CredentialFiles, 'cert' | 'key'>, files: typeof texts) {
+  const chain = certificatesIn(texts.cert, files.cert);
+  const key = keyIn(texts.key, files.key);
+  checkFit(chain, key, files);
+  return { chain, key: new Secret(key.export({ type: 'pkcs8', format: 'pem' }).toString()) };
+}
+
+function keyIn(text: string, path: string): KeyObject {
+  const [block, kind] = KEY.exec(text) ?? [];
+  if (block === undefined)
+    throw invalid(`${path} holds no key: it must be PEM, -----BEGIN PRIVATE KEY-----`);
+  if (kind === 'ENCRYPTED ' || block.includes('Proc-Type: 4,ENCRYPTED'))
+    throw invalid(`${path} is locked by a passphrase: unlock it with \`openssl pkey\``);
+  try {
+    return createPrivateKey(block);
+  } catch {
+    throw invalid(`${path}: the key is damaged`);
+  }
+}
+
+function checkFit(
+  chain: readonly X509Certificate[],
+  key: KeyObject,
+  files: Pick<CredentialFiles, 'cert' | 'key'>,
+): void {
+  const place = chain.findIndex((certificate) => certificate.checkPrivateKey(key));
+  if (place === 0) return;
+  throw invalid(
+    place > 0
+      ? `${files.cert}: the certificate of the key is number ${place + 1}: put it first`
+      : `${files.key} is not the key of ${files.cert}: take both from the same renewal`,
+  );
+}
+
+function checkMember(own: X509Certificate, path: string, member: MemberIdentity): void {
+  const identities = identitiesOf(own.subjectAltName);
+  if (!proves(identities, member)) {
+    const found = identities.map(memberUri).join(', ') || 'no member';
+    throw invalid(`${path} is a certificate of ${found}: it must name ${memberUri(member)}`);
+  }
+  throwProblem(path, purposeProblem(own));
+}
+
+/** An old one beside its successor is usual while a CA is replaced. */
+function checkAuthorities(all: readonly X509Certificate[], path: string, now: number): void {
+  const other = all.find(({ ca }) => !ca);
+  if (other !== undefined)
+    throw invalid(`${path}: ${subjectOf(other)} is not a CA: put only certificates of CAs there`);
+  const problems = all.map((authority) => datesProblem(authority, now));
+  if (!problems.includes(undefined)) throwProblem(path, problems[0]);
+}
+
+/**
+ * Members have one trust in common: who would not trust itself has the wrong file. All members may get that at once, and
+ * then no link would come up again.
+ */
+function checkTrusted(
+  [own, ...between]: readonly X509Certificate[],
+  authorities: readonly X509Certificate[],
+  { cert, ca }: CredentialFiles,
+): void {
+  let last = own!;
+  // Each step takes one of those between.
+  for (let step = 0; step <= between.length; step++) {
+    const isSigner = (by: X509Certificate) => last.checkIssued(by) && last.verify(by.publicKey);
+    if (authorities.some(isSigner)) return;
+    last = between.find(isSigner) ?? last;
+  }
+  throw invalid(
+    `${cert} is signed by no CA of ${ca}: others with that file would refuse this member. While a CA is replaced, both ` +
+      'stand there',
+  );
+}
+
+function throwProblem(path: string, problem: string | undefined): void {
+  if (problem !== undefined) throw invalid(`${path}: ${problem}`);
+}
+
+/** OpenSSL has the last word, as on keys that this machine's settings find too short. */
+function checkUse(pem: CredentialFiles, files: CredentialFiles): void {
+  try {
+    createSecureContext({ ...pem });
+  } catch (error) {
+    throw invalid(`OpenSSL refuses ${files.cert} or ${files.ca}: ${(error as Error).message}`);
+  }
+}
+
+const BLOCK =
+  /-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----[^-]+-----END (?:X509 |TRUSTED )?CERTIFICATE-----/g;
+/** As Node shows them. Members need both: they dial each other. */
+const PURPOSES = [
+  ['1.3.6.1.5.5.7.3.1', 'serverAuth'],
+  ['1.3.6.1.5.5.7.3.2', 'clientAuth'],
+] as const;
+
+/**
+ * Certificates out of PEM texts, and what can be wrong with one alone.
+ *
+ * At least one. Found by their pattern, so that files put together without a newline are as good: Node would skip
+ * what stands there without a word. `path`: for the message of the INVALID_ARGUMENT that it throws.
+ */
+export function certificatesIn(
+  text: string,
+  path: string,
+): [X509Certificate, ...X509Certificate[]] {
+  const blocks = text.match(BLOCK) ?? [];
+  const [first, ...others] = blocks.map((block, i) => {
+    try {
+      return new X509Certificate(block);
+    } catch {
+      throw invalid(`${path}: certificate ${i + 1} of ${blocks.length} is damaged`);
+    }
+  });
+  if (first !== undefined) return [first, ...others];
+  throw invalid(`${path} holds no certificate: it must be PEM, -----BEGIN CERTIFICATE-----`);
+}
+
+/** `now`: milliseconds since 1970. */
+export function datesProblem({ validFrom, validTo }: X509Certificate, now: number) {
+  if (Date.parse(validTo) <= now) return `it ended on ${validTo}: make a new one`;
+  if (Date.parse(validFrom) <= now) return undefined;
+  return `it begins on ${validFrom}: look at the clock of this machine`;
+}
+
+/** Of a member. Without any extended key usage it is good for all. */
+export function purposeProblem({ keyUsage }: X509Certificate): string | undefined {
+  const missing = PURPOSES.filter(([id]) => keyUsage?.includes(id) === false);
+  if (missing.length === 0) return undefined;
+  return `its extended key usage lacks ${missing.map(([, name]) => name).join(' and ')}`;
+}
+
+/** On one line. */
+export function subjectOf({ subject }: X509Certificate): string {
+  return subject?.replaceAll('\n', ', ') || 'no name';
+}

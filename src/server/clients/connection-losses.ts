@@ -1,0 +1,61 @@
+/** Derives from the replicated departure records how many instances a service has lost. */
+import { DEPARTURE_WINDOW_MS, type HealthInput } from '../../catalog/service-health.js';
+import type { Departure } from '../../model/audit-records.js';
+import { MOVEMENT_OF } from '../../model/cluster-events.js';
+import type { Revision } from '../../model/ids.js';
+
+/** The revision at which each present instance was created, by id. */
+type Present = ReadonlyMap<string, { readonly createRevision: Revision }>;
+
+/** Valid until the service's instances change. */
+export class Losses {
+  readonly #last: Departure | undefined;
+  /** The instances that are still gone, each with how much smaller the service is than before it left. */
+  readonly #losses: readonly { readonly time: number; readonly shrinkage: number }[];
+
+  /** `departures` are ordered oldest first. `now` is in milliseconds since 1970. */
+  constructor(departures: readonly Departure[], present: Present, now: number) {
+    this.#last = departures.at(-1);
+    const latest = new Map(departures.map((departure) => [departure.id, departure]));
+    const gone = [...latest.values()].filter(({ id }) => !present.has(id));
+    this.#losses = gone
+      .filter((departure) => isLoss(departure) && now - departure.time < DEPARTURE_WINDOW_MS)
+      .map(({ time, revision }) => {
+        const left = gone.filter(
+          (one) => one.createRevision < revision && one.revision >= revision,
+        );
+        return { time, shrinkage: left.length - countNew(present, latest, revision) };
+      });
+  }
+
+  /** A new instance makes up for a lost one whatever its id, so a crash loop counts only once. */
+  at(now: number): Pick<HealthInput, 'lost' | 'lastDeparture'> {
+    const recent = this.#losses.filter(({ time }) => now - time < DEPARTURE_WINDOW_MS);
+    const shrinkage = Math.max(0, ...recent.map((loss) => loss.shrinkage));
+    const last = this.#last;
+    return {
+      lost: Math.min(recent.length, shrinkage),
+      lastDeparture: last && { ageMs: now - last.time, isLoss: isLoss(last) },
+    };
+  }
+}
+
+function isLoss({ reason }: Departure): boolean {
+  return MOVEMENT_OF[reason] === 'lost';
+}
+
+/** Counts the instances that joined after a revision, except those that only came back. */
+function countNew(
+  present: Present,
+  departures: ReadonlyMap<string, Departure>,
+  revision: Revision,
+): number {
+  let count = 0;
+  for (const [id, { createRevision }] of present) {
+    if (createRevision < revision) continue;
+    const before = departures.get(id);
+    if (before === undefined || before.createRevision >= revision || before.revision < revision)
+      count++;
+  }
+  return count;
+}

@@ -1,0 +1,364 @@
+/**
+ * Where requests come in. Each gets its place (a slot), and is refused here, before anything is
+ * proposed, when it cannot be taken: such a refusal is certainly without effect. A change turned away
+ * turns away all later ones of its session on that connection, until it is sent again (contract C5).
+ */
+
+import { mayHaveMore, type Shared } from '../../admission/fair-share.js';
+import { encodeBody, hashBody } from '../../codec/command.js';
+import { unreachable } from '../../lib/assert.js';
+import type { Clock } from '../../lib/environment.js';
+import { sinceVersion } from '../../model/cluster-version.js';
+import type { CommandBody, CommandKind, Envelope } from '../../model/command.js';
+import { NO_INDEX, NO_SESSION } from '../../model/ids.js';
+import {
+  ATTACHMENT_REQUESTS_MAX,
+  PENDING_BYTES_MAX,
+  PENDING_REQUESTS_MAX,
+  POINT_READS_MAX,
+  REQUEST_TIMEOUT_MS_DEFAULT,
+  REQUEST_TIMEOUT_MS_MAX,
+  RULES_MAX,
+} from '../../model/limits.js';
+import { fullPath, namespaceOf } from '../../model/namespace.js';
+import { pathProblem, ROOT } from '../../model/path.js';
+import type { State } from '../../state/state-machine.js';
+import type {
+  AttachSessionRequest,
+  Failure,
+  OpenSessionRequest,
+  ReadRequest,
+  Request,
+  ShareSessionRequest,
+  WatchStart,
+  WriteRequest,
+} from '../service.js';
+import type { Tuning } from '../tuning.js';
+import type { WatchHub } from '../watches/watch-hub.js';
+import type { SecondAsking } from './authz-precheck.js';
+import type { Calls } from './call-stats.js';
+import { type ClientConnection, notApplied, type Slot, type Speaker } from './connection.js';
+import type { Gate } from './read-authorizer.js';
+import type { Reads } from './reads.js';
+import type { SessionReports, Sessions } from './sessions.js';
+
+/** Changes that were taken and are not applied. */
+interface ChangeQueue {
+  readonly count: number;
+  readonly bytes: number;
+  isFullFor(holder: string, isOperator: () => boolean): boolean;
+  add(sender: Omit<Envelope, 'origin'>, body: Uint8Array, slot: Slot): void;
+}
+
+export interface IntakePorts {
+  readonly state: State;
+  readonly clock: Clock;
+  readonly changes: ChangeQueue;
+  readonly reads: Reads;
+  readonly reports: SessionReports;
+  readonly sessions: Pick<Sessions, 'attached'>;
+  readonly watches: WatchHub;
+  readonly calls: Pick<Calls, 'take'>;
+  readonly gate: Pick<Gate, 'strangerProblem' | 'isOperator'>;
+  readonly secondAsking: SecondAsking;
+}
+
+type Timed = Pick<ReadRequest, 'id' | 'timeoutMs'>;
+
+/** Requests end so much before the client gives up, since deadlines are looked at once per Raft tick of 15 ms. */
+const ANSWER_LEAD_MS = 40;
+
+export class Intake {
+  readonly #ports: IntakePorts;
+  readonly #limits: Pick<Tuning, 'sessionsMax' | 'watchesMax'>;
+  #isLeaving = false;
+  #closed: Failure | undefined;
+
+  constructor(ports: IntakePorts, limits: Pick<Tuning, 'sessionsMax' | 'watchesMax'>) {
+    this.#ports = ports;
+    this.#limits = limits;
+  }
+
+  /** What clients have of that which all share: of the whole cluster, and of this member. */
+  get shared(): Readonly<Record<'sessions' | 'rules' | 'watches', Pick<Shared, 'used' | 'limit'>>> {
+    const { state, watches } = this.#ports;
+    const { sessionsMax, watchesMax } = this.#limits;
+    return {
+      sessions: { used: state.tree.sessionCount, limit: sessionsMax },
+      rules: { used: state.tree.rights.size, limit: RULES_MAX },
+      watches: { used: watches.count, limit: watchesMax },
+    };
+  }
+
+  /** On the way out: nothing new is taken. */
+  leave(): void {
+    this.#isLeaving = true;
+  }
+
+  /** Until `reopen` this member shows and takes nothing; reads that wait end too. */
+  close(why: Failure): void {
+    this.#closed = why;
+    this.#ports.reads.failAll(why);
+  }
+
+  reopen(): void {
+    this.#closed = undefined;
+  }
+
+  handle(connection: ClientConnection, request: Request): void {
+    if (this.#closed !== undefined && 'id' in request)
+      return connection.refuse(request.id, this.#closed);
+    this.#noteActivity(connection);
+    if (this.#ports.secondAsking.takes(connection, request)) return;
+    switch (request.type) {
+      case 'write':
+        return this.#write(connection, request);
+      case 'openSession':
+        return this.#openSession(connection, request);
+      case 'attachSession':
+        return this.#attachSession(connection, request);
+      case 'shareSession':
+        return this.#shareSession(connection, request);
+      case 'read':
+        return this.#read(connection, request);
+      case 'touch':
+        return this.#touch(connection, request.number);
+      case 'calls':
+        return this.#ports.calls.take(connection.reporter, connection.speaker, request.services);
+      case 'watch':
+        return this.#watch(connection, request);
+      case 'unwatch':
+        return this.#unwatch(connection, request.watch);
+      default:
+        return unreachable(request);
+    }
+  }
+
+  /** Any request of a session says that its client lives (contract S7). */
+  #noteActivity({ speaker }: ClientConnection): void {
+    if (speaker.session === NO_SESSION) return;
+    this.#ports.reports.touch(speaker.session, speaker.epoch, this.#ports.clock.nowMs());
+  }
+
+  #write(connection: ClientConnection, request: WriteRequest): void {
+    const { kind, seq } = request;
+    const { speaker } = connection;
+    const { secondAsking, changes } = this.#ports;
+    const refusal =
+      this.#overload(connection) ??
+      this.#versionProblem(kind) ??
+      speaker.seqProblem(seq) ??
+      // Of a session each change must be taken, or later ones would wait for it.
+      (seq === 0 ? this.#strangerProblem(connection) : undefined) ??
+      secondAsking.harm(connection, request);
+    if (refusal === 'waiting') return;
+    if (refusal !== undefined) return connection.refuse(request.id, refusal);
+    const inSession = seq > 0;
+    const sender = {
+      kind,
+      seq,
+      session: inSession ? speaker.session : NO_SESSION,
+      epoch: inSession ? speaker.epoch : 0,
+      ackedSeq: inSession ? speaker.ackedSeq : 0,
+      ...whoAsks(speaker),
+      ...(speaker.hidesSuspects && { hidesSuspects: true as const }),
+    };
+    const denial = secondAsking.refusal(connection, request, sender);
+    if (denial === 'waiting') return;
+    speaker.took(seq);
+    const slot = connection.open(request.id, this.#deadline(request.timeoutMs));
+    if (denial === undefined) return changes.add(sender, request.body, slot);
+    const bodyHash = hashBody(kind, request.body);
+    const body = encodeBody({ kind: 'refuse', bodyHash, refusal: denial });
+    changes.add({ ...sender, kind: 'refuse' }, body, slot);
+  }
+
+  #openSession(connection: ClientConnection, request: OpenSessionRequest): void {
+    const { secretHash, graceMs, label } = request;
+    const full = this.#sessionProblem(connection.speaker, secretHash);
+    if (full !== undefined) return connection.refuse(request.id, full);
+    const timeoutMs = request.timeoutMsWanted;
+    const body = { kind: 'openSession', secretHash, timeoutMs, graceMs, label } as const;
+    this.#command(connection, request, body);
+  }
+
+  #attachSession(connection: ClientConnection, request: AttachSessionRequest): void {
+    const { session, secretHash } = request;
+    this.#command(connection, request, { kind: 'attachSession', session, secretHash });
+  }
+
+  #shareSession(connection: ClientConnection, request: ShareSessionRequest): void {
+    const slot = this.#admit(connection, request);
+    if (slot === undefined) return;
+    const { tree } = this.#ports.state;
+    const found = tree.sessionWith(request.secretHash);
+    if (found === undefined)
+      return connection.fail(slot, notApplied('SESSION_EXPIRED', 'there is no such session here'));
+    const { id: session, epoch, timeoutMs, graceMs, lastSeq } = found;
+    const outcome = { type: 'attached', session, epoch, timeoutMs, graceMs, lastSeq } as const;
+    this.#ports.sessions.attached(connection, outcome);
+    const { revision } = tree;
+    connection.complete(slot, { type: 'outcome', id: request.id, outcome, revision });
+  }
+
+  /** A change outside any session's sequence. */
+  #command(connection: ClientConnection, request: Timed, body: CommandBody): void {
+    const stranger = this.#strangerProblem(connection);
+    if (stranger !== undefined) return connection.refuse(request.id, stranger);
+    const slot = this.#admit(connection, request);
+    if (slot === undefined) return;
+    const nobody = { session: NO_SESSION, epoch: 0, seq: 0, ackedSeq: 0 };
+    const sender = { ...nobody, kind: body.kind, ...whoAsks(connection.speaker) };
+    this.#ports.changes.add(sender, encodeBody(body), slot);
+  }
+
+  #read(connection: ClientConnection, request: ReadRequest): void {
+    const { query } = request;
+    if (query.type === 'several' && query.queries.length > POINT_READS_MAX)
+      return connection.refuse(
+        request.id,
+        notApplied(
+          'TOO_LARGE',
+          `${query.queries.length} queries in one request, ${POINT_READS_MAX} is the limit`,
+        ),
+      );
+    const slot = this.#admit(connection, request, request);
+    if (slot !== undefined) this.#ports.reads.add(slot, request);
+  }
+
+  #touch(connection: ClientConnection, number: number): void {
+    const { session } = connection.speaker;
+    if (session === NO_SESSION) return;
+    this.#ports.reports.awaitTouch(connection, session, (isAlive) => {
+      if (isAlive) connection.pushUrgent({ type: 'touched', number });
+    });
+  }
+
+  #watch(connection: ClientConnection, request: WatchStart): void {
+    const problem = pathProblem(request.path) ?? revisionProblem(request.start);
+    if (problem !== undefined)
+      return connection.refuse(request.id, notApplied('INVALID_ARGUMENT', problem));
+    const full = this.#watchProblem(connection.speaker);
+    if (full !== undefined) return connection.refuse(request.id, full);
+    const placed = this.#placedWatch(request, connection.speaker.root);
+    const slot = this.#admit(connection, request, placed);
+    if (slot !== undefined) this.#ports.reads.addWatch(slot, placed);
+  }
+
+  /** What happened before its namespace was made happened in another one of that name. */
+  #placedWatch(request: WatchStart, root: string): WatchStart {
+    if (root === ROOT) return request;
+    const since = this.#ports.state.tree.stat(root)?.createRevision ?? NO_INDEX;
+    const isEarlier = typeof request.start === 'number' && request.start < since;
+    const start = isEarlier ? 'foreign' : request.start;
+    return { ...request, path: fullPath(root, request.path), start };
+  }
+
+  /** It is done at once: a start of that watch that still waits for its turn is called off. */
+  #unwatch(connection: ClientConnection, watch: number): void {
+    this.#ports.watches.stop(connection, watch);
+    if (connection.workCount === 0) return;
+    for (const slot of connection.openWork())
+      if (slot.work?.type === 'watch' && slot.work.watch === watch)
+        this.#ports.reads.fail(slot, notApplied('ABORTED', 'the watch was ended before it began'));
+  }
+
+  /** A slot, or undefined when the request was refused. */
+  #admit(
+    connection: ClientConnection,
+    request: Timed,
+    work?: ReadRequest | WatchStart,
+  ): Slot | undefined {
+    const refusal = this.#overload(connection) ?? this.#closedProblem(connection);
+    if (refusal === undefined)
+      return connection.open(request.id, this.#deadline(request.timeoutMs), work);
+    connection.refuse(request.id, refusal);
+    return undefined;
+  }
+
+  #overload(connection: ClientConnection): Failure | undefined {
+    const { changes, secondAsking, gate } = this.#ports;
+    const bytes = changes.bytes + secondAsking.bytes;
+    if (this.#isLeaving)
+      return notApplied('UNAVAILABLE', 'this member is shutting down: try another one');
+    if (connection.openCount >= ATTACHMENT_REQUESTS_MAX)
+      return notApplied('OVERLOADED', 'too many open requests on this connection');
+    if (changes.count >= PENDING_REQUESTS_MAX || bytes >= PENDING_BYTES_MAX)
+      return notApplied(
+        'OVERLOADED',
+        'this member has too many pending changes: try again in a moment',
+      );
+    const { holder, identities } = connection.speaker;
+    if (changes.isFullFor(holder, () => gate.isOperator(identities)))
+      return notApplied(
+        'OVERLOADED',
+        `most changes that wait at this member are of ${holder || 'callers like this one'}: try again in a moment`,
+      );
+    return undefined;
+  }
+
+  /** What is open already, and its client has not heard of, he gets in any case. */
+  #sessionProblem(speaker: Speaker, secretHash: Uint8Array): Failure | undefined {
+    const { tree } = this.#ports.state;
+    const own = tree.sessionsOf(speaker.holder);
+    const shared = { limit: this.#limits.sessionsMax, used: tree.sessionCount, own };
+    const problem = this.#crowding(speaker, shared);
+    if (problem === undefined || tree.sessionWith(secretHash) !== undefined) return undefined;
+    return notApplied('OVERLOADED', `this cluster has no more sessions to give: ${problem}`);
+  }
+
+  #watchProblem(speaker: Speaker): Failure | undefined {
+    const { watches } = this.#ports;
+    const own = watches.heldBy(speaker.holder);
+    const shared = { limit: this.#limits.watchesMax, used: watches.count, own };
+    const problem = this.#crowding(speaker, shared);
+    if (problem === undefined) return undefined;
+    return notApplied('OVERLOADED', `this member has no more watches to give: ${problem}`);
+  }
+
+  /** Why he may not have one more; undefined: he may. */
+  #crowding({ identities, holder }: Speaker, shared: Shared): string | undefined {
+    if (mayHaveMore(shared, () => this.#ports.gate.isOperator(identities))) return undefined;
+    const { limit, used, own } = shared;
+    return `${used} of ${limit} are taken, ${own} by ${holder || 'callers like this one'}`;
+  }
+
+  #closedProblem({ speaker }: ClientConnection): Failure | undefined {
+    const problem = this.#ports.state.tree.closedProblem(speaker.root, speaker.identities);
+    return problem === undefined ? undefined : notApplied('DENIED', problem);
+  }
+
+  /** Who may do nothing here costs the others no entry in the log. */
+  #strangerProblem({ speaker }: ClientConnection): Failure | undefined {
+    const problem = this.#ports.gate.strangerProblem(speaker.identities, speaker.root);
+    return problem === undefined ? undefined : notApplied('DENIED', problem);
+  }
+
+  /** Some members run a build that cannot read such an entry. */
+  #versionProblem(kind: CommandKind): Failure | undefined {
+    const { version } = this.#ports.state.tree;
+    const needed = sinceVersion(kind);
+    if (needed <= version) return undefined;
+    const text = `${kind} needs cluster version ${needed}, and this cluster is at ${version}: upgrade all members, then run \`rollcall upgrade\``;
+    return notApplied('NEWER_VERSION', text);
+  }
+
+  #deadline(timeoutMs: number): number {
+    const wanted = Math.min(
+      timeoutMs > 0 ? timeoutMs : REQUEST_TIMEOUT_MS_DEFAULT,
+      REQUEST_TIMEOUT_MS_MAX,
+    );
+    return this.#ports.clock.nowMs() + wanted - Math.min(ANSWER_LEAD_MS, wanted / 4);
+  }
+}
+
+function whoAsks({ identities, root }: Speaker): Pick<Envelope, 'identities' | 'namespace'> {
+  return root === ROOT ? { identities } : { identities, namespace: namespaceOf(root) };
+}
+
+function revisionProblem(start: WatchStart['start']): string | undefined {
+  if (typeof start === 'string') return undefined;
+  return Number.isSafeInteger(start) && start >= 0
+    ? undefined
+    : 'revision must be a whole number from 0';
+}

@@ -1,0 +1,145 @@
+/** What a member says in its log about itself and the others, once each time that it becomes so. */
+
+import type { Clock, Logger } from '../lib/environment.js';
+import type { MemberId } from '../model/ids.js';
+import { DISK_FREE_BYTES_LOW } from '../model/limits.js';
+import { quorumSize } from '../model/membership.js';
+import type { ConfiguredMember } from '../model/raft-log.js';
+import { RefusalLog } from '../security/log-throttle.js';
+import type { Lack } from './clients/read-authorizer.js';
+import type { Core } from './core.js';
+import type { DiskSpace } from './disk/disk-space.js';
+import type { Split } from './integrity/integrity.js';
+import type { Peers } from './peers.js';
+
+interface NoticesPorts {
+  readonly logger: Logger;
+  readonly clock: Pick<Clock, 'nowMs'>;
+  readonly diskSpace?: Pick<DiskSpace, 'room'>;
+}
+
+export function createNotices({ logger, clock, diskSpace }: NoticesPorts) {
+  const silence = new SilenceNotice(logger, () => clock.nowMs());
+  /** What is so, and was said. */
+  const said = new Set<'halted' | 'split' | 'nearlyFull'>();
+  /** True once each time that it becomes so. */
+  const isNews = (what: 'halted' | 'split' | 'nearlyFull', isSo: boolean): boolean => {
+    const wasSo = said.has(what);
+    if (isSo) said.add(what);
+    else said.delete(what);
+    return isSo && !wasSo;
+  };
+  const tick = (core: Core): void => {
+    const { voters } = core.raft.configuration;
+    const quarantined = core.hasQuorum ? [] : quarantinedVoters(core).map(({ name }) => name);
+    const isHalted = voters.length - quarantined.length < quorumSize(voters.length);
+    if (isNews('halted', isHalted)) sayHalted(logger, quarantined, voters.length);
+    const { split } = core.parts.integrity;
+    if (split === undefined && said.has('split'))
+      logger.warn(
+        { event: 'state.agreed' },
+        'a majority of the members holds the same state again',
+      );
+    if (isNews('split', split !== undefined)) saySplit(logger, split!, core.peers);
+    const room = diskSpace?.room;
+    if (room !== undefined && isNews('nearlyFull', room.freeBytes < DISK_FREE_BYTES_LOW))
+      logger.warn(
+        { event: 'disk.low', ...room },
+        'the disk of the data directory is nearly full: make room, or this member stops when its log ' +
+          'or its state does not fit any more',
+      );
+    silence.tick(core);
+  };
+  return { tick };
+}
+
+/** The disks of too many voters were damaged: nobody can be elected, and nothing is guessed. */
+function sayHalted(logger: Logger, quarantined: readonly string[], voters: number): void {
+  logger.error(
+    { event: 'quarantine.halted', quarantined, voters },
+    `halted: ${quarantined.length} of ${voters} voters are in quarantine, so no leader can be ` +
+      'elected; what each of them says in its log tells which disk was damaged and where',
+  );
+}
+
+/** Who holds what, so that an operator can tell which of them to bring back or to replace. */
+function saySplit(logger: Logger, { revision, digests }: Split, peers: Peers): void {
+  const byName = Object.fromEntries([...digests].map(([id, digest]) => [peers.nameOf(id), digest]));
+  logger.error(
+    { event: 'state.split', revision, digests: byName },
+    'corrupt: the members hold different data and no majority agrees, so nothing is served ' +
+      'until another voter is back and decides it; with none to come, stop the one that is wrong ' +
+      'and start the other again',
+  );
+}
+
+function quarantinedVoters(core: Core): ConfiguredMember[] {
+  const own = core.status();
+  return core.raft.configuration.voters.filter(({ id }) => {
+    const status = id === own.id ? own : core.peers.statuses.get(id)?.status;
+    return status?.role === 'quarantined';
+  });
+}
+
+interface Hearing {
+  readonly peers: Pick<Peers, 'others' | 'isReachable' | 'nameOf'>;
+}
+
+/** A member that stood still for so long has heard nobody meanwhile, which is not the others' fault. */
+const STOOD_STILL_MS = 1_000;
+
+/**
+ * Says in the log when another member falls silent, because it ended, hangs or is cut off, and when it answers again.
+ */
+export class SilenceNotice {
+  readonly #logger: Logger;
+  readonly #nowMs: () => number;
+  /** Of the others, whether each answered when it was looked at last. Not here: it has never answered. */
+  readonly #answering = new Map<MemberId, boolean>();
+  #lookedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(logger: Logger, nowMs: () => number) {
+    this.#logger = logger;
+    this.#nowMs = nowMs;
+  }
+
+  tick({ peers }: Hearing): void {
+    const nowMs = this.#nowMs();
+    const hasStoodStill = nowMs - this.#lookedAtMs > STOOD_STILL_MS;
+    this.#lookedAtMs = nowMs;
+    if (hasStoodStill) return;
+    const { others } = peers;
+    for (const id of this.#answering.keys()) if (!others.includes(id)) this.#answering.delete(id);
+    for (const id of others) this.#look(id, peers.isReachable(id, nowMs), peers);
+  }
+
+  #look(id: MemberId, answers: boolean, peers: Hearing['peers']): void {
+    const answered = this.#answering.get(id);
+    if (answers === answered || (answered === undefined && !answers)) return;
+    this.#answering.set(id, answers);
+    if (answered === undefined) return;
+    const peer = peers.nameOf(id);
+    if (answers) this.#logger.warn({ event: 'peer.back', peer }, 'a member answers again');
+    else this.#logger.warn({ event: 'peer.down', peer }, 'a member does not answer any more');
+  }
+}
+
+interface LackPorts extends Pick<NoticesPorts, 'logger' | 'clock'> {
+  readonly metrics: { lacked(isRefused: boolean): void };
+}
+
+/**
+ * Says in the log and in the metrics who lacks which grant: refused for it, or only reported before rules are
+ * enforced. What to call for each of them.
+ */
+export function lackNotice({ logger, metrics, clock }: LackPorts): (lack: Lack) => void {
+  const refusals = new RefusalLog();
+  return ({ identities, why, isRefused }) => {
+    metrics.lacked(isRefused);
+    const who = identities.join(' ');
+    if (!refusals.isNews({ peer: who, problem: why }, clock.nowMs())) return;
+    const event = isRefused ? 'access.refused' : 'access.reported';
+    const text = isRefused ? 'refused' : 'would be refused if rules were enforced';
+    logger.warn({ event, who, why }, `${text}: ${why}`);
+  };
+}

@@ -1,0 +1,182 @@
+/** Examines the process, its machine and its way to the other members, when an operator asks. One examination at a time. */
+import { once } from 'node:events';
+import { readdirSync } from 'node:fs';
+import { connect } from 'node:net';
+import { availableParallelism, loadavg, release, totalmem, type } from 'node:os';
+import { monitorEventLoopDelay } from 'node:perf_hooks';
+import { setImmediate as pause } from 'node:timers/promises';
+import { getHeapStatistics } from 'node:v8';
+import { parseHostPort } from '../../lib/net/address.js';
+import type { Examination, Way } from '../../model/diagnostics.js';
+import type { RecentLog } from '../../model/log-buffer.js';
+import type { Tree } from '../../state/state-machine.js';
+import { createFileDisk } from '../../storage/file-disk.js';
+import type { DiskSpace } from '../disk/disk-space.js';
+import { findLargest } from '../metrics/largest-nodes.js';
+import type { Metrics } from '../metrics/metrics.js';
+import type { Examining } from '../protocol.js';
+import type { MemberView } from '../service.js';
+import { readOwn, systemLimit } from './system-limit.js';
+
+const LOOP_RESOLUTION_MS = 10;
+const NS_PER_MS = 1e6;
+
+interface ExaminerPorts {
+  readonly config: {
+    readonly name: string;
+    readonly dataDir: string;
+    readonly tls?: { readonly source: { readonly problem: string | undefined } } | undefined;
+    readonly recentLog?: Pick<RecentLog, 'since'>;
+  };
+  readonly connectionsMax: number;
+  readonly diskSpace: Pick<DiskSpace, 'room'>;
+  readonly member: { members(): readonly MemberView[]; readonly core: { readonly tree: Tree } };
+  readonly metrics: Pick<Metrics, 'totals' | 'slowest'>;
+}
+
+export function createExaminer({ config, metrics, ...machine }: ExaminerPorts): Examining {
+  let underWay: Promise<Examination> | undefined;
+  let walking: Promise<unknown> = Promise.resolve();
+  return {
+    get work() {
+      const { count: requests, longestMs } = metrics.totals();
+      const { user, system } = process.cpuUsage();
+      return { requests, longestMs, cpuMs: (user + system) / 1_000 };
+    },
+    /** Whoever asks while one is under way is told the same. */
+    examine: () => {
+      underWay ??= examine({ config, ...machine }).finally(() => {
+        underWay = undefined;
+      });
+      return underWay;
+    },
+    warnings: (from) => config.recentLog?.since(from) ?? [],
+    slowRequests: (from) => metrics.slowest.since(from),
+    /** A walk over a million nodes takes a second of the member's time: there is one at a time. */
+    largestNodes: (count) => {
+      const walk = walking.then(() => findLargest(() => machine.member.core.tree, count, pause));
+      walking = walk.catch(() => {});
+      return walk;
+    },
+  };
+}
+
+async function examine(ports: Omit<ExaminerPorts, 'metrics'>): Promise<Examination> {
+  const { config, connectionsMax, diskSpace, member } = ports;
+  const delays = monitorEventLoopDelay({ resolution: LOOP_RESOLUTION_MS });
+  delays.enable();
+  const [writes, ways] = await Promise.all([
+    timeWrites(config.dataDir),
+    tryWays(member.members(), config.name),
+  ]);
+  delays.disable();
+  const heldUpMs = Math.max(0, delays.max / NS_PER_MS - LOOP_RESOLUTION_MS);
+  const { freeBytes, totalBytes } = diskSpace.room ?? {};
+  return {
+    runtime: `Node.js ${process.versions.node}`,
+    system: `${type()} ${release()} ${process.arch}`,
+    files: { open: openFiles(), max: systemLimit('Max open files'), connectionsMax },
+    memory: readMemory(),
+    load: { average: loadavg()[0]!, processors: availableParallelism(), heldUpMs },
+    disk: { freeBytes, totalBytes, ...writes },
+    ways,
+    certificateProblem: config.tls?.source.problem ?? '',
+  };
+}
+
+/** Undefined where the system does not show them. */
+function openFiles(): number | undefined {
+  try {
+    return readdirSync('/proc/self/fd').length;
+  } catch {
+    return undefined;
+  }
+}
+
+function readMemory(): Examination['memory'] {
+  const { heap_size_limit: heapMaxBytes, used_heap_size: heapBytes } = getHeapStatistics();
+  // 0, or more than the machine has: nothing binds the process alone.
+  const own = process.constrainedMemory();
+  const limitBytes = own > 0 ? Math.min(own, totalmem()) : totalmem();
+  const residentBytes = process.memoryUsage.rss();
+  const swappedKb = readOwn('status', 'VmSwap:');
+  const swappedBytes = swappedKb && swappedKb * 1024;
+  return { residentBytes, limitBytes, heapBytes, heapMaxBytes, swappedBytes };
+}
+
+const WAY_MS_MAX = 1_000;
+/** Tried at once, two ports each: their connections take descriptors that clients may need. */
+const MEMBERS_AT_ONCE = 8;
+
+type Port = Pick<Way, 'member' | 'port' | 'address'>;
+
+/**
+ * Whether this member reaches the ports of the others: a link between two members says nothing of the way back.
+ * `self`: name of the member that asks.
+ */
+export async function tryWays(members: readonly MemberView[], self: string): Promise<Way[]> {
+  const ports = members.flatMap(({ status, configuredAddress }): Port[] => {
+    const { name: member, peerAddress, clientAddress } = status;
+    if (member === self) return [];
+    const peer = { member, port: 'peer', address: peerAddress || configuredAddress } as const;
+    return clientAddress === ''
+      ? [peer]
+      : [peer, { member, port: 'client', address: clientAddress }];
+  });
+  const ways: Way[] = [];
+  for (let i = 0; i < ports.length; i += 2 * MEMBERS_AT_ONCE)
+    ways.push(...(await Promise.all(ports.slice(i, i + 2 * MEMBERS_AT_ONCE).map(tryWay))));
+  return ways;
+}
+
+function tryWay(port: Port): Promise<Way> {
+  const place = parseHostPort(port.address);
+  if (place === undefined) return Promise.resolve({ ...port, ms: 0, problem: 'not HOST:PORT' });
+  const startedMs = performance.now();
+  return new Promise((resolve) => {
+    const end = (problem: string): void => {
+      socket.destroy();
+      resolve({ ...port, ms: performance.now() - startedMs, problem });
+    };
+    const socket = connect(place);
+    socket.setTimeout(WAY_MS_MAX, () => end(`no answer within ${WAY_MS_MAX} ms`));
+    socket.once('connect', () => end(''));
+    socket.once('error', (error: NodeJS.ErrnoException) => end(error.code ?? error.message));
+  });
+}
+
+const FILE = 'doctor.tmp';
+const WRITES = 8;
+const WRITE_BYTES = 4096;
+/** All of them take some milliseconds on a disk that is well. */
+const WRITES_MS_MAX = 2_000;
+
+/** How long the disk takes to make a small write durable, tried beside the log and in the same way. */
+async function timeWrites(directory: string) {
+  const writesMs: number[] = [];
+  const timeUp = AbortSignal.timeout(WRITES_MS_MAX);
+  const write = async (): Promise<string> => {
+    const disk = createFileDisk(directory);
+    const file = await disk.open(FILE, 'create');
+    try {
+      const data = new Uint8Array(WRITE_BYTES);
+      for (let i = 0; i < WRITES && !timeUp.aborted; i++) {
+        const startedMs = performance.now();
+        await file.write(i * WRITE_BYTES, [data]);
+        writesMs.push(performance.now() - startedMs);
+      }
+    } finally {
+      await file.close();
+      await disk.remove(FILE);
+    }
+    return '';
+  };
+  const late = once(timeUp, 'abort').then(
+    () => `${WRITES - writesMs.length} of ${WRITES} writes did not end within ${WRITES_MS_MAX} ms`,
+  );
+  const written = write().catch((error: Error) => error.message);
+  /** Why they could not be made, or not in time; empty: they were. */
+  const problem = await Promise.race([written, late]);
+  /** The shortest first. */
+  return { writesMs: [...writesMs].sort((a, b) => a - b), problem };
+}

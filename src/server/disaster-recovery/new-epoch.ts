@@ -1,0 +1,172 @@
+/**
+ * Writes the data directory of the only member of a cluster's next history: all rows of the state, behind them a log
+ * that is empty yet, and an id that nobody had before.
+ */
+
+import type { History } from '../../model/cluster-epoch.js';
+import { RollcallError } from '../../model/errors.js';
+import type { Index } from '../../model/ids.js';
+import { RESTORE_BATCH_BYTES } from '../../model/limits.js';
+import type {
+  CheckpointMeta,
+  CheckpointRow,
+  Configuration,
+  ConfiguredMember,
+  MembershipAct,
+  SnapshotMeta,
+} from '../../model/raft-log.js';
+import type { Tree } from '../../state/state-machine.js';
+import { StoredDigest } from '../../state/stored-digest.js';
+import type { CheckpointStore } from '../../storage/checkpoint-store.js';
+import { type Identity, mintMemberId } from '../../storage/identity.js';
+import { createCryptoRandom, openStorage } from '../../storage/open.js';
+import type { Reached, Survivor } from './survivor.js';
+
+export interface NextHistory {
+  readonly history: History;
+  /** Where its log begins. */
+  readonly index: Index;
+  /** By whom, and when: for the audit. */
+  readonly who: string;
+  readonly nowMs: number;
+}
+
+/** A state as it was stored. */
+export interface StoredState {
+  readonly meta: CheckpointMeta;
+  readonly rows: AsyncIterable<readonly CheckpointRow[]>;
+}
+
+const MARK_PARTS = 4;
+const SLICE_ROWS = 1_000;
+/** In the audit any text has a bound; names are short. */
+const WHY_LENGTH_MAX = 250;
+
+export async function writeNextHistory(
+  directory: string,
+  { holding, opened }: Survivor,
+  { tree, time }: Reached,
+  { history, index, who, nowMs }: NextHistory,
+): Promise<void> {
+  const { name, configuration, last } = holding;
+  const self = createSelf(name, configuration, ({ id }) => id === holding.memberId);
+  const lost = configuration.voters.map((voter) => voter.name).join(', ');
+  const why = `a majority of ${lost} was lost`;
+  const act = { action: 'recover', subject: `generation ${history.generation}`, who, why } as const;
+  const alone = aloneAfter(configuration, self, act);
+  tree.reconfigure(alone, { revision: index, term: last.term, time: nowMs });
+  const snapshot = { index, term: last.term, configuration: alone };
+  await saveChanges(opened.checkpoints, tree, { snapshot, time, digest: tree.digest() });
+  await beginHistory(directory, { history, self }, (await opened.checkpoints.load())!);
+}
+
+/** Tells two histories apart that began from the same. */
+export function drawMark(): string {
+  const random = createCryptoRandom();
+  const parts = Array.from({ length: MARK_PARTS }, () => random.below(0x10000));
+  return parts.map((part) => part.toString(16).padStart(4, '0')).join('');
+}
+
+/** Under an id of its own. Who had not heard of its own place yet says where it is when it starts. */
+export function createSelf(
+  name: string,
+  { voters, learners }: Configuration,
+  wasSelf: (member: ConfiguredMember) => boolean,
+): ConfiguredMember {
+  const known = [...voters, ...learners].find(wasSelf);
+  const peerAddress = known?.peerAddress ?? '127.0.0.1:8656';
+  return { id: mintMemberId(createCryptoRandom()), name, peerAddress };
+}
+
+/** The others are members no more, and may join again. */
+export function aloneAfter(
+  configuration: Configuration,
+  self: ConfiguredMember,
+  act: MembershipAct | undefined,
+): Configuration {
+  const { act: _, barred: before, ...lasting } = configuration;
+  const barred = before?.filter((name) => name !== self.name) ?? [];
+  return {
+    ...{ ...lasting, voters: [self], learners: [] },
+    ...(barred.length > 0 && { barred }),
+    ...(act && { act: { ...act, why: act.why.slice(0, WHY_LENGTH_MAX) } }),
+  };
+}
+
+/** What the tree has that the store has not. `digest`: of all that is stored then. */
+export async function saveChanges(
+  checkpoints: CheckpointStore,
+  tree: Tree,
+  at: Pick<CheckpointMeta, 'snapshot' | 'time' | 'digest'>,
+): Promise<void> {
+  const dirty = tree.takeDirty();
+  const changes = (function* () {
+    for (let slice = dirty.next(SLICE_ROWS); slice; slice = dirty.next(SLICE_ROWS))
+      yield {
+        puts: slice.puts.map(({ key, value }) => [key, value] as const),
+        deletes: slice.deletes,
+      };
+  })();
+  await checkpoints.save({ ...at, formatVersion: tree.version }, changes);
+}
+
+/** `goOn`: brings about and saves the state that the log begins behind, when that is not the stored one. */
+export async function beginHistory(
+  directory: string,
+  { history, self }: { readonly history: History; readonly self: ConfiguredMember },
+  stored: StoredState,
+  goOn: (checkpoints: CheckpointStore) => Promise<SnapshotMeta> = async () => stored.meta.snapshot,
+): Promise<void> {
+  const founders = { voters: [self], learners: [] };
+  const identity: Identity = { memberId: self.id, history, founders, boot: 1, name: self.name };
+  const storage = await openStorage(directory);
+  try {
+    await storage.writeIdentity(identity);
+    const { log, checkpoints } = await storage.openLog();
+    await copyRows(checkpoints, stored);
+    const snapshot = await goOn(checkpoints);
+    const hardState = { term: snapshot.term, votedFor: undefined, commitIndex: snapshot.index };
+    await log.append({ runs: [], hardState });
+    await log.reset(snapshot, checkpoints.directory);
+  } finally {
+    await storage.close();
+  }
+}
+
+/** Their digest is taken as they pass: what became of them on this disk is found out by the start that reads them. */
+async function copyRows(checkpoints: CheckpointStore, { meta, rows }: StoredState): Promise<void> {
+  const digest = new StoredDigest();
+  const arriving = await checkpoints.beginInstall(meta);
+  let written = Promise.resolve();
+  for await (const batch of inBatches(rows)) {
+    for (const [key, value] of batch) digest.add(key, value);
+    await written;
+    written = arriving.add(batch);
+    // It is awaited, but only after the next batch was read.
+    written.catch(() => {});
+  }
+  await written;
+  if (digest.text() !== meta.digest)
+    throw new RollcallError('CORRUPT', 'the rows are not those of the state that they belong to');
+  await arriving.finish();
+  await arriving.switchTo();
+}
+
+/** Each write wakes a thread: few large ones cost half as much as many small ones. */
+async function* inBatches(
+  slices: AsyncIterable<readonly CheckpointRow[]>,
+): AsyncGenerator<readonly CheckpointRow[]> {
+  let rows: CheckpointRow[] = [];
+  let bytes = 0;
+  for await (const slice of slices) {
+    for (const row of slice) {
+      rows.push(row);
+      bytes += row[1].length;
+    }
+    if (bytes < RESTORE_BATCH_BYTES) continue;
+    yield rows;
+    rows = [];
+    bytes = 0;
+  }
+  yield rows;
+}

@@ -1,0 +1,188 @@
+/**
+ * What one data directory still holds after a majority was lost. It is read through a copy, so that nothing in it
+ * changes; it stays locked meanwhile, so that no member starts on it.
+ */
+import { constants } from 'node:fs';
+import { access } from 'node:fs/promises';
+import { decodeCommand, peekEnvelope } from '../../codec/command.js';
+import { decodeConfiguration } from '../../codec/log-batch.js';
+import { copyDirectory } from '../../lib/fs/atomic-write.js';
+import { type History, historyToken } from '../../model/cluster-epoch.js';
+import { RollcallError } from '../../model/errors.js';
+import { asIndex, asRevision, type Index, type MemberId, type Term } from '../../model/ids.js';
+import type { Configuration, Run } from '../../model/raft-log.js';
+import { Tree } from '../../state/state-machine.js';
+import { isData, settleUnlocked } from '../../storage/data-dir-swap.js';
+import { lockDirectory } from '../../storage/lock.js';
+import { type MemberStorage, type OpenedLog, openStorage } from '../../storage/open.js';
+import { readFolder } from '../data-dir.js';
+import { readState, refuseNewer } from '../replica/recovery.js';
+import { DEFAULT_TUNING } from '../tuning.js';
+
+/** What it says of itself. */
+export interface Holding {
+  readonly folder: string;
+  readonly name: string;
+  readonly memberId: MemberId;
+  readonly history: History;
+  /** The later history that this member was told of: it has ended. */
+  readonly endedBy: History | undefined;
+  /** Its last entry; index 0: nothing that is sound. */
+  readonly last: { readonly index: Index; readonly term: Term };
+  /** Of that entry, milliseconds since 1970. */
+  readonly time: number;
+  /** As far as it knew entries to be committed. */
+  readonly commitIndex: Index;
+  readonly configuration: Configuration;
+  /** Any of these may decide: the last that it knows to be committed, and those after it. */
+  readonly inForce: readonly Configuration[];
+  /** What is wrong with it: more may have been there. */
+  readonly damage: string | undefined;
+}
+
+/** The state after the last entry. */
+export interface Reached {
+  readonly tree: Tree;
+  readonly time: number;
+}
+
+/** Without checkpoints and logs that were set aside: they are large, and not needed here. */
+const isNeeded = (name: string): boolean => isData(name) && !name.startsWith('damaged-');
+
+export type Survivor = Awaited<ReturnType<typeof openSurvivor>>;
+
+/**
+ * `copy`: where it may keep one. `isLocked`: by the caller already. Rejects with INVALID_ARGUMENT where no member of a cluster kept its data, with
+ * EBUSY while a process uses it, with CORRUPT when it cannot be told whose it is.
+ */
+export async function openSurvivor(folder: string, copy: string, isLocked = false) {
+  if (!isLocked) await settleUnlocked(folder);
+  const identity = await readFolder(folder);
+  if (identity?.history === undefined)
+    throw new RollcallError(
+      'INVALID_ARGUMENT',
+      `no member of a cluster kept its data in ${folder}`,
+    );
+  const unlock = isLocked ? async () => {} : await lock(folder);
+  let storage: MemberStorage | undefined;
+  const close = async (): Promise<void> => {
+    await storage?.close();
+    await unlock();
+  };
+  try {
+    await copyDirectory(folder, copy, isNeeded);
+    storage = await openStorage(copy);
+    const opened = await storage.openLog();
+    refuseNewer(opened, DEFAULT_TUNING.knownVersion);
+    const { name = folder, memberId, history, endedBy } = identity;
+    const whose = { folder, name, memberId, history, endedBy };
+    const holding: Holding = { ...whose, ...describeLog(opened) };
+    return { holding, opened, close };
+  } catch (error) {
+    await close();
+    throw error;
+  }
+}
+
+/** The state after the last entry of the log; or why it cannot be had. Once. */
+export async function replay({ opened, holding }: Survivor): Promise<Reached | string> {
+  const { checkpoints, recovered } = opened;
+  const state = await readState(opened, DEFAULT_TUNING);
+  const isWhole = recovered.base.index === 0;
+  if (typeof state === 'string' && !isWhole) return state;
+  if (typeof state === 'string') await checkpoints.setAside();
+  const { tree, time } = typeof state === 'string' ? { tree: new Tree(), time: 0 } : state;
+  for (const run of recovered.runs) applyRun(tree, run);
+  return { tree, time: Math.max(time, holding.time) };
+}
+
+/** Where nothing can be written nobody runs. */
+async function lock(folder: string): Promise<() => Promise<void>> {
+  const problem = await access(folder, constants.W_OK).catch((error) => error.code);
+  if (problem === 'EROFS') return async () => {};
+  const held = await lockDirectory(folder);
+  return () => held.release();
+}
+
+function describeLog({ recovered, checkpoint, stateDamage }: OpenedLog) {
+  const { runs, base, hardState, damage } = recovered;
+  const run = runs.at(-1);
+  const index = run === undefined ? base.index : run.first + run.count - 1;
+  const changes = runs.filter(({ kind }) => kind === 'configuration');
+  const isOpen = ({ first }: Run): boolean => first > hardState.commitIndex;
+  const configurations = [
+    base.configuration,
+    ...changes.map(({ bytes }) => decodeConfiguration(bytes)!),
+  ];
+  return {
+    last: { index: asRevision(index), term: run?.term ?? base.term },
+    time: run?.time ?? checkpoint?.time ?? 0,
+    commitIndex: hardState.commitIndex,
+    configuration: configurations.at(-1)!,
+    inForce: configurations.slice(-1 - changes.filter(isOpen).length),
+    damage: damage ?? stateDamage,
+  };
+}
+
+/** Entries that the state holds already are passed over. */
+function applyRun(tree: Tree, { kind, term, time, first, count, offsets, bytes }: Run): void {
+  for (let i = 0; i < count; i++) {
+    const context = { revision: asRevision(first + i), term, time };
+    if (context.revision <= tree.revision) continue;
+    const entry = bytes.subarray(offsets[i], offsets[i + 1]);
+    const command = kind === 'command' ? decodeCommand(entry) : undefined;
+    if (kind === 'configuration') tree.reconfigure(decodeConfiguration(entry)!, context);
+    else if (kind === 'noop') tree.advance(context.revision);
+    else if (command === undefined) tree.applyUndecodable(context, peekEnvelope(entry));
+    else tree.apply(command, context);
+  }
+}
+
+/** More entries than any cluster writes in a second: an index that follows the clock is never reached by the log before. */
+const INDEXES_A_SECOND = 2 ** 20;
+
+/**
+ * Of what survived: whose log counts, and where the next history begins. Decides, and reads nothing.
+ *
+ * The furthest log first; those of an earlier history than the others, or with nothing sound, are left out.
+ */
+export function rankHoldings(holdings: readonly Holding[]): Holding[] {
+  const lineages = new Set(holdings.map(({ history }) => history.lineage));
+  if (lineages.size > 1)
+    throw new RollcallError(
+      'WRONG_CLUSTER',
+      `these folders are of different clusters: ${holdings.map(describe).join(', ')}`,
+    );
+  const generation = Math.max(...holdings.map(({ history }) => history.generation));
+  const present = holdings.filter(({ history }) => history.generation === generation);
+  if (new Set(present.map(({ history }) => history.mark)).size > 1)
+    throw new RollcallError(
+      'WRONG_CLUSTER',
+      `the cluster was recovered twice, and these folders are of both: ${present.map(describe).join(', ')}`,
+    );
+  return present
+    .filter(({ last }) => last.index > 0)
+    .sort((a, b) => b.last.term - a.last.term || b.last.index - a.last.index);
+}
+
+function describe({ folder, history }: Holding): string {
+  return `${folder} of ${historyToken(history)}`;
+}
+
+/** Above every revision that the cluster has given out, so that none ever goes back; `reached`: the last one known. */
+export function firstIndexAfter(reached: number, nowMs: number): Index {
+  const first = Math.floor(nowMs / 1_000) * INDEXES_A_SECOND;
+  if (first > reached) return asIndex(first);
+  const needed = new Date(Math.ceil((reached + 1) / INDEXES_A_SECOND) * 1_000).toISOString();
+  throw new RollcallError(
+    'INVALID_ARGUMENT',
+    `the clock of this machine says ${new Date(nowMs).toISOString()}, and revisions would go back: ` +
+      `set it right; it is past ${needed}`,
+  );
+}
+
+/** One more than all that anybody here has heard of. */
+export function nextGeneration(holdings: readonly Holding[]): number {
+  const known = holdings.flatMap(({ history, endedBy }) => [history, endedBy ?? history]);
+  return Math.max(...known.map(({ generation }) => generation)) + 1;
+}

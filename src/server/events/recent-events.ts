@@ -1,0 +1,340 @@
+/**
+ * What has happened in the default namespace of late, as this member applied it, in bounded memory. After a restart it has what the
+ * replicated record of departures still says; the other members know the rest.
+ */
+import { decodeSpec, SERVICES_ROOT } from '../../codec/instance.js';
+import { Fifo } from '../../lib/collections/queue.js';
+import type { DepartureReason } from '../../model/audit-records.js';
+import {
+  type CrowdEvent,
+  type LeaderEvent,
+  MOVEMENT_OF,
+  type Movement,
+  type Share,
+  type Timeline,
+  TRAITS,
+  type Trait,
+} from '../../model/cluster-events.js';
+import type { TreeEvent } from '../../model/event.js';
+import { NO_INDEX, type Revision } from '../../model/ids.js';
+import {
+  CROWD_SAMPLE_MAX,
+  TIMELINE_CROWDS_MAX,
+  TIMELINE_LEADERS_MAX,
+  TIMELINE_LEAVERS_MAX,
+  TIMELINE_RECALLED_MAX,
+  TRAIT_CHARACTERS_MAX,
+  TRAIT_VALUES_MAX,
+  TRAITS_DATA_BYTES_MAX,
+} from '../../model/limits.js';
+import { rootAbove } from '../../model/namespace.js';
+import { isWithin, nameOf, parentPath, ROOT } from '../../model/path.js';
+import { DEPARTURE_REASONS, type Leaving } from '../../state/departures.js';
+import type { ApplyResult, State } from '../../state/state-machine.js';
+
+export class RecentEvents {
+  readonly departures = new DepartureCounts();
+  readonly #state: State;
+  readonly #since: number;
+  readonly #crowds = new Fifo<Crowd>();
+  /** How many crowds there have been, which numbers them. */
+  #begun = 0;
+  readonly #leavers = new Leavers();
+  /** Those that may still grow. */
+  readonly #latest = new Map<Movement, Crowd>();
+  readonly #leaders = new Fifo<LeaderEvent>();
+  /** What was applied, or found in the record, so far. */
+  #seen: Revision = NO_INDEX;
+
+  /** `now`: milliseconds since 1970. */
+  constructor(state: State, now: number) {
+    this.#state = state;
+    this.#since = now;
+    this.recall();
+  }
+
+  applied({ applied, events, left }: ApplyResult, time: number): void {
+    if (applied === undefined) return;
+    this.#seen = applied.revision;
+    for (const event of events) {
+      if (isSuspectListed(event)) this.#add('suspect', this.#joiner(event, time));
+      else if (isJoin(event) || isReclaim(event)) this.#add('joined', this.#joiner(event, time));
+    }
+    if (left !== undefined) for (const one of left) this.#leave(one);
+  }
+
+  /** Of what this member has not applied itself, because the state came as a whole, the record says who left. */
+  recall(): void {
+    const { tree } = this.#state;
+    const missed = [...tree.departuresSince(this.#seen)].slice(-TIMELINE_RECALLED_MAX);
+    for (const record of missed) {
+      const { service, id, time, revision, reason } = record.facts;
+      if (rootAbove(service) !== ROOT) continue;
+      const traits = (): Traits => {
+        const { address: host, member } = record.departure();
+        return { service, reason, host, member };
+      };
+      this.#add(MOVEMENT_OF[reason], { name: `${service}/${id}`, time, revision, traits }, true);
+    }
+    this.#latest.clear();
+    this.#seen = tree.revision;
+  }
+
+  /** `leader`: its name; empty: there is none. `now`: milliseconds since 1970. */
+  follows(leader: string, term: number, now: number): void {
+    const last = this.#leaders.at(this.#leaders.length - 1);
+    if (last?.leader === leader && (last.term === term || leader === '')) return;
+    const withoutMs = last?.leader === '' ? Math.max(0, now - last.time) : 0;
+    this.#leaders.push({ type: 'leader', time: now, term, leader, withoutMs });
+    if (this.#leaders.length > TIMELINE_LEADERS_MAX) this.#leaders.shift();
+  }
+
+  /** Everything that had not ended before `from`, milliseconds since 1970; of an instance, the crowd in which it left last. */
+  timeline(from: number, instance = ''): Timeline {
+    if (instance !== '') {
+      const events = this.#crowdOf(instance).filter(({ until }) => until >= from);
+      return { since: this.#since, events };
+    }
+    const crowds = [...this.#crowds].filter(({ until }) => until >= from);
+    const events = [
+      ...crowds.map(({ event }) => event),
+      ...[...this.#leaders].filter(({ time }) => time >= from),
+    ];
+    return { since: this.#since, events: events.sort((a, b) => a.time - b.time) };
+  }
+
+  /** None, or one. */
+  #crowdOf(instance: string): CrowdEvent[] {
+    const number = this.#leavers.crowdOf(instance);
+    const crowds = [...this.#crowds].filter((crowd) => crowd.number === number);
+    return crowds.map(({ event }) => ({ ...event, names: [instance] }));
+  }
+
+  #leave({ node, owner, leave, data }: Leaving): void {
+    if (rootAbove(node.path) !== ROOT) return;
+    // A suspect that registers again has come back: nothing was replaced.
+    if (leave.cause === 'takeover' && owner?.keeping === 'loss') return;
+    const service = nameOf(node.parent!.path);
+    const id = nameOf(node.path);
+    const reason = DEPARTURE_REASONS[leave.cause];
+    // After a start the log tells once more what was counted before.
+    if (leave.time >= this.#since) this.departures.add(service, reason);
+    const traits = (): Traits => {
+      return { ...traitsOf(service, id, data), reason, member: owner?.member ?? '' };
+    };
+    const { time, revision } = leave;
+    this.#add(MOVEMENT_OF[reason], { name: `${service}/${id}`, time, revision, traits });
+  }
+
+  #joiner({ path, revision, data, stat }: TreeEvent, time: number): Mover {
+    const service = nameOf(parentPath(path)!);
+    const id = nameOf(path);
+    const traits = (): Traits => {
+      const { member = '' } = this.#state.tree.sessionInfo(stat.owner) ?? {};
+      return { ...traitsOf(service, id, data), member };
+    };
+    return { name: `${service}/${id}`, time, revision, traits };
+  }
+
+  #add(type: Movement, mover: Mover, isPartial = false): void {
+    const latest = this.#latest.get(type);
+    const isSame = latest?.takes(mover) === true;
+    if (isSame) latest.add(mover);
+    const crowd = isSame ? latest : this.#begin(type, mover, isPartial);
+    if (type !== 'joined') this.#leavers.add(mover.name, crowd.number);
+  }
+
+  #begin(type: Movement, first: Mover, isPartial: boolean): Crowd {
+    const crowd = new Crowd(this.#begun++, type, first, isPartial);
+    this.#latest.set(type, crowd);
+    this.#crowds.push(crowd);
+    if (this.#crowds.length > TIMELINE_CROWDS_MAX) this.#crowds.shift();
+    return crowd;
+  }
+}
+
+function traitsOf(service: string, id: string, data: Uint8Array): Traits {
+  const isRead = data.length <= TRAITS_DATA_BYTES_MAX;
+  const spec = isRead ? decodeSpec(service, id, data) : undefined;
+  return { service, zone: spec?.zone, host: spec?.address, version: spec?.tags.version };
+}
+
+/** "/services/web/a" in parts. */
+const INSTANCE_DEPTH = 4;
+
+/** The same cause also ends a listing: by a deletion, or by state DOWN after a probe timeout. */
+function isSuspectListed({ type, cause, path, data }: TreeEvent): boolean {
+  if (cause !== 'loss' || type === 'deleted' || !isWithin(path, SERVICES_ROOT)) return false;
+  return decodeSpec('', '', data)?.suspect === true;
+}
+
+/** A listed suspect registered again. An unlisted one has no node, and joins like any instance. */
+function isReclaim({ cause, path }: TreeEvent): boolean {
+  return cause === 'reclaim' && isWithin(path, SERVICES_ROOT);
+}
+
+/** Of an instance that was not on the roll. A node that holds nothing yet is no news. */
+function isJoin(event: TreeEvent): boolean {
+  const { type, path } = event;
+  if (type !== 'created' && event.wasVacant !== true) return false;
+  if (!isWithin(path, SERVICES_ROOT)) return false;
+  return path.split('/').length === INSTANCE_DEPTH && event.data.length > 0;
+}
+
+/**
+ * In which crowd each instance left last. A crowd names three, and the replicated record keeps the last fifty of each
+ * service: of two hundred that vanish, the others could not be explained. In two halves, the older of which goes as a
+ * whole.
+ */
+export class Leavers {
+  /** By "service/id", the number of the crowd. */
+  #latest = new Map<string, number>();
+  #former: ReadonlyMap<string, number> = new Map();
+
+  add(name: string, crowd: number): void {
+    if (this.#latest.size >= TIMELINE_LEAVERS_MAX / 2) {
+      this.#former = this.#latest;
+      this.#latest = new Map();
+    }
+    this.#latest.set(name, crowd);
+  }
+
+  crowdOf(name: string): number | undefined {
+    return this.#latest.get(name) ?? this.#former.get(name);
+  }
+}
+
+/** With counts of their own; the others are summed under "(other)". As many as other metrics show. */
+const SERVICES_MAX = 100;
+const OTHER = '(other)';
+
+type Counts = Record<DepartureReason, number>;
+
+export interface DepartureCount {
+  readonly service: string;
+  readonly reason: string;
+  readonly count: number;
+}
+
+/**
+ * How many registrations have ended since the start, by service and reason. A service keeps its own count for as long
+ * as the member lives, because a counter that moves from one name to another looks like new departures.
+ */
+export class DepartureCounts {
+  readonly #services = new Map<string, Counts>();
+
+  /** A service is there. Its counts begin at 0, so that the first departure is a rise. */
+  begin(service: string): Counts {
+    const name = this.#services.size < SERVICES_MAX ? service : OTHER;
+    const known = this.#services.get(service) ?? this.#services.get(name);
+    if (known !== undefined) return known;
+    const counts = {
+      ...{ closed: 0, disconnected: 0, expired: 0, deregistered: 0, revoked: 0, restored: 0 },
+      replaced: 0,
+    };
+    this.#services.set(name, counts);
+    return counts;
+  }
+
+  add(service: string, reason: DepartureReason): void {
+    this.begin(service)[reason]++;
+  }
+
+  /** `services`: that there are, with 0 where none has left. */
+  all(services: readonly string[] = []): DepartureCount[] {
+    for (const service of services) this.begin(service);
+    return [...this.#services].flatMap(([service, counts]) =>
+      Object.entries(counts).map(([reason, count]) => ({ service, reason, count })),
+    );
+  }
+}
+
+/** Who comes within this of the last belongs to the same crowd… */
+const GAP_MS = 10_000;
+/** …which lasts no longer than this: a rolling update of an hour is no single event. */
+const SPAN_MS = 60_000;
+const NAMES_MAX = 3;
+/** Values shown of each trait. */
+const SHARES_MAX = 3;
+/** Past CROWD_SAMPLE_MAX, one of so many is looked at. */
+const SAMPLED_OF = 16;
+
+type Traits = { readonly [Name in Trait]?: string | undefined };
+
+interface Mover {
+  /** "service/id". */
+  readonly name: string;
+  readonly time: number;
+  readonly revision: Revision;
+  /** Asked only of those that are looked at. */
+  readonly traits: () => Traits;
+}
+
+type Facts = { -readonly [Name in keyof Omit<CrowdEvent, 'names' | 'shares'>]: CrowdEvent[Name] };
+
+/**
+ * Instances that came or went together, and what they have in common. Two hundred that vanish with their zone are one
+ * event that says so, and take the room of one.
+ */
+class Crowd {
+  /** No other crowd of this member has it. */
+  readonly number: number;
+  readonly #facts: Facts;
+  readonly #names: string[] = [];
+  readonly #shares = new Map<Trait, Map<string, number>>();
+  #event: CrowdEvent | undefined;
+
+  constructor(number: number, type: Movement, first: Mover, isPartial: boolean) {
+    this.number = number;
+    const { time, revision } = first;
+    this.#facts = { type, time, until: time, revision, count: 0, sample: 0, isPartial };
+    this.add(first);
+  }
+
+  takes({ time }: Mover): boolean {
+    return time - this.until <= GAP_MS && time - this.#facts.time <= SPAN_MS;
+  }
+
+  add({ name, time, revision, traits }: Mover): void {
+    const facts = this.#facts;
+    this.#event = undefined;
+    facts.count++;
+    facts.until = time;
+    facts.revision = revision;
+    if (this.#names.length < NAMES_MAX) this.#names.push(name);
+    if (facts.count > CROWD_SAMPLE_MAX && facts.count % SAMPLED_OF !== 0) return;
+    facts.sample++;
+    const shown = traits();
+    for (const trait of TRAITS) if (shown[trait]) this.#note(trait, shown[trait]);
+  }
+
+  get until(): number {
+    return this.#facts.until;
+  }
+
+  /** Worked out once for all that ask before somebody joins the crowd. */
+  get event(): CrowdEvent {
+    const shares = () => [...this.#shares].flatMap(([trait, counts]) => largest(trait, counts));
+    this.#event ??= { ...this.#facts, names: [...this.#names], shares: shares() };
+    return this.#event;
+  }
+
+  /** Values past the bound are not told apart: then there is nothing that they share. */
+  #note(trait: Trait, value: string): void {
+    if (value.length > TRAIT_CHARACTERS_MAX) return;
+    let counts = this.#shares.get(trait);
+    if (counts === undefined) {
+      counts = new Map();
+      this.#shares.set(trait, counts);
+    }
+    const count = counts.get(value);
+    if (count !== undefined || counts.size < TRAIT_VALUES_MAX) counts.set(value, (count ?? 0) + 1);
+  }
+}
+
+function largest(trait: Trait, counts: ReadonlyMap<string, number>): Share[] {
+  return [...counts]
+    .sort(([, a], [, b]) => b - a)
+    .slice(0, SHARES_MAX)
+    .map(([value, count]) => ({ trait, value, count }));
+}

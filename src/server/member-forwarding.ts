@@ -1,0 +1,80 @@
+/**
+ * Clients' questions about single members, on their way from the member that a client reaches to the one that knows. What
+ * they ask, and whether their client may, is the business of the door at the other end.
+ */
+
+import { holderOf, mayHaveMore, SharedCount } from '../admission/fair-share.js';
+import { RollcallError } from '../model/errors.js';
+import { PASSED_QUESTIONS_MAX } from '../model/limits.js';
+import type { PassedQuestion } from '../model/peer-messages.js';
+import type { Transport } from '../transport/transport.js';
+import type { Access, Asker, MemberView, Questions, Respond } from './service.js';
+
+interface Ways {
+  /** Name of this member. */
+  readonly self: () => string;
+  readonly members: () => readonly MemberView[];
+  readonly transport: Pick<Transport, 'ask'>;
+  readonly isOperator: Access['isOperator'];
+}
+
+export class PassedQuestions implements Questions {
+  readonly #ways: Ways;
+  #respond: Respond | undefined;
+  /** Anybody with a role may ask. */
+  readonly #underWay = new SharedCount(PASSED_QUESTIONS_MAX);
+
+  constructor(ways: Ways) {
+    this.#ways = ways;
+  }
+
+  answerWith(respond: Respond): void {
+    this.#respond = respond;
+  }
+
+  /** Whoever asks. */
+  async answer(question: PassedQuestion): Promise<Uint8Array> {
+    if (this.#respond === undefined)
+      throw new RollcallError('UNAVAILABLE', 'it has only just started');
+    return this.#respond(question);
+  }
+
+  /** One that was not heard of lately is not waited for. */
+  async ask(
+    name: string,
+    question: PassedQuestion,
+    { identities, timeoutMs }: Asker,
+  ): Promise<Uint8Array> {
+    const { members, transport } = this.#ways;
+    const self = this.#ways.self();
+    if (name === self) return this.answer(question);
+    const member = members().find(({ status }) => status.name === name);
+    if (member === undefined)
+      throw new RollcallError('INVALID_ARGUMENT', `no member is called ${name}`);
+    if (!member.reachable) throw new RollcallError('UNAVAILABLE', `${self} does not hear ${name}`);
+    const holder = holderOf(identities);
+    if (!this.#hasRoom(holder, identities))
+      throw new RollcallError('OVERLOADED', `${self} asks the other members too much already`);
+    this.#count(holder, 1);
+    try {
+      return await transport.ask(member.status.id, question, timeoutMs);
+    } catch (cause) {
+      const { code, message } = cause as RollcallError;
+      const why = message.replace(`${code}: `, '');
+      throw new RollcallError(code, `${self} asked ${name} in vain: ${why}`, { cause });
+    } finally {
+      this.#count(holder, -1);
+    }
+  }
+
+  #hasRoom(holder: string, identities: readonly string[]): boolean {
+    const { limit, used, held } = this.#underWay;
+    const shared = { limit, used, own: held.of(holder) };
+    return mayHaveMore(shared, () => this.#ways.isOperator(identities));
+  }
+
+  #count(holder: string, difference: number): void {
+    this.#underWay.used += difference;
+    this.#underWay.held.add(holder, difference);
+  }
+}

@@ -1,0 +1,266 @@
+/** What a member is at the moment of a scrape, and what it has counted since it began. */
+
+import { setImmediate as pause } from 'node:timers/promises';
+import { expectedOf } from '../../codec/balancing-fields.js';
+import { decodeInstance, SERVICES_ROOT } from '../../codec/instance.js';
+import { decodeSettings } from '../../codec/settings.js';
+import type { Clock } from '../../lib/environment.js';
+import type { CallTimes } from '../../lib/latency-histogram.js';
+import type { History } from '../../model/cluster-epoch.js';
+import { isHealthy, shownState } from '../../model/instance.js';
+import { INSTANCES_COUNTED_AT_ONCE_MAX, PAGE_BYTES_MAX } from '../../model/limits.js';
+import { quorumSize } from '../../model/membership.js';
+import { rootAbove } from '../../model/namespace.js';
+import type { TreeNode } from '../../model/node.js';
+import { nameOf, ROOT } from '../../model/path.js';
+import type { ServiceHealth } from '../../model/service-health.js';
+import type { CallerCounts } from '../../model/subscribers.js';
+import type { NodePage } from '../../state/listing.js';
+import type { Tree } from '../../state/state-machine.js';
+import type { PeerTraffic } from '../../transport/transport.js';
+import type { Calls } from '../clients/call-stats.js';
+import { countCallers } from '../clients/subscribers.js';
+import type { Connections, Traffic } from '../connection-limiter.js';
+import type { Parts } from '../core.js';
+import type { DepartureCount } from '../events/recent-events.js';
+import type { Member } from '../member.js';
+import type { MemberView } from '../service.js';
+
+export interface Reading {
+  /** Of this cluster; `history` below is that of its watches. */
+  readonly serves: History;
+  readonly term: number;
+  readonly commitIndex: number;
+  readonly appliedIndex: number;
+  readonly lastIndex: number;
+  readonly role: string;
+  /** At the leader: entries each other member is behind. */
+  readonly followers: readonly { readonly name: string; readonly lag: number }[];
+  readonly confirmationAgeMs: number;
+  readonly log: Member['logFigures'] & { readonly firstIndex: number };
+  readonly checkpoint: Member['checkpointFigures'];
+  readonly history: { readonly floor: number; readonly events: number; readonly bytes: number };
+  readonly figures: Readonly<ReturnType<typeof figuresOf>>;
+  readonly sessions: number;
+  readonly nodes: number;
+  readonly instances: readonly InstanceCount[];
+  /** Of services where somebody has said how many instances there are to be. */
+  readonly expectations: readonly ServiceExpectation[];
+  /** Every service of the default namespace, in order of name. */
+  readonly health: readonly NamedHealth[];
+  readonly departures: readonly DepartureCount[];
+  readonly callers: CallerCounts;
+  /** As callers have reported them here. */
+  readonly calls: {
+    /** Of the default namespace, those called most. */
+    readonly services: readonly { readonly service: string; readonly times: CallTimes }[];
+    /** Reports, and those of them that were refused. */
+    readonly taken: number;
+    readonly refused: number;
+  };
+  /** Voters that may fail now before writes stop; -1: writes have stopped. */
+  readonly failuresSurvived: number;
+  /** Voters and others that are silent, in quarantine, or have a disk that stalls. */
+  readonly membersMissing: number;
+  /** Tokens of all namespaces that expire soon, or have just expired. */
+  readonly expiringTokens: number;
+  readonly connections: Traffic & Pick<Connections, 'current' | 'limit' | 'opened' | 'refused'>;
+  /** What all share, by name. */
+  readonly shared: Readonly<Record<string, { readonly used: number; readonly limit: number }>>;
+  readonly peers: readonly (Omit<PeerTraffic, 'id'> & { readonly name: string })[];
+  /** undefined while it is not known. */
+  readonly disk: Member['diskRoom'];
+}
+
+interface ServiceExpectation {
+  readonly service: string;
+  readonly expected: number;
+  readonly up: number;
+}
+
+interface NamedHealth extends Pick<ServiceHealth, 'health' | 'reason'> {
+  readonly service: string;
+}
+
+export interface InstanceCount {
+  readonly service: string;
+  readonly state: string;
+  readonly count: number;
+}
+
+/** What a core counts of itself: what is now, and what has happened since it began. */
+function figuresOf({ clients, entrance, rounds, forwarding, leading, integrity }: Parts) {
+  const { connections, reads, watches } = clients;
+  const { agreements, mismatches } = integrity.figures;
+  return {
+    attachments: connections.size,
+    pendingRequests: entrance.count,
+    pendingBytes: entrance.bytes,
+    unconfirmedReads: reads.unconfirmed,
+    watches: watches.count,
+    laggingWatches: [...connections].reduce((sum, { laggingCount }) => sum + laggingCount, 0),
+    resyncs: watches.resyncs,
+    rounds: rounds.begun,
+    forwarded: forwarding.forwarded,
+    reaps: leading.reaps,
+    agreements,
+    mismatches,
+  };
+}
+
+/** Reads it from where it is known, which costs nothing between scrapes. `peers`: where there is a network. */
+export function createReader(
+  member: Member,
+  clock: Clock,
+  peers: () => readonly PeerTraffic[] = () => [],
+): () => Promise<Reading> {
+  return async () => {
+    const counts = await countInstances(() => member.core.tree, pause);
+    const health = await readHealth(() => member.core, pause);
+    const { core, connections } = member;
+    const { tree, raft } = core;
+    const { role, term, commitIndex, appliedIndex } = core.status();
+    const { current, limit, opened, refused } = connections;
+    return {
+      serves: member.status().history,
+      ...{ term, commitIndex, appliedIndex, role },
+      lastIndex: raft.lastIndex,
+      followers: raft.followers.map(({ id, matchIndex }) => {
+        return { name: core.peers.nameOf(id), lag: raft.lastIndex - matchIndex };
+      }),
+      confirmationAgeMs: core.confirmationAgeMs,
+      log: { ...member.logFigures, firstIndex: raft.trimmedIndex + 1 },
+      checkpoint: member.checkpointFigures,
+      history: { floor: tree.historyFloor, events: tree.historyEvents, bytes: tree.historyBytes },
+      figures: figuresOf(core.parts),
+      sessions: tree.sessionCount,
+      nodes: tree.nodeCount,
+      ...counts,
+      health,
+      departures: core.parts.recent.departures.all(counts.instances.map(({ service }) => service)),
+      calls: callsBy(core.parts.clients.calls),
+      callers: countCallers(core.parts.clients.connections, clock.nowMs()),
+      failuresSurvived: failuresSurvived(member),
+      membersMissing: member.members().filter((one) => !takesPart(one)).length,
+      expiringTokens: tree.expiringTokens(clock.wallMs()).length,
+      connections: { current, limit, opened, refused, ...connections.traffic() },
+      shared: sharedBy(member),
+      peers: peers().map((peer) => ({ ...peer, name: core.peers.nameOf(peer.id) })),
+      disk: member.diskRoom,
+    };
+  };
+}
+
+function sharedBy({ core, connections }: Member): Reading['shared'] {
+  const { calls, unread } = connections;
+  return {
+    ...core.parts.clients.intake.shared,
+    connections: { used: connections.known, limit: connections.limit },
+    calls: { used: calls.used, limit: calls.limit },
+    unread_bytes: { used: unread.used, limit: unread.limit },
+  };
+}
+
+/** Of them Prometheus has series. */
+const SERVICES_CALLED_MAX = 100;
+
+function callsBy({ totals, figures }: Calls): Reading['calls'] {
+  const services = [...totals]
+    .filter(([full]) => rootAbove(full) === ROOT)
+    .sort(([, a], [, b]) => b.count - a.count)
+    .slice(0, SERVICES_CALLED_MAX)
+    .map(([service, times]) => ({ service, times }));
+  return { services, ...figures };
+}
+
+function failuresSurvived(member: Member): number {
+  // Members that hold different states take no writes either.
+  if (!member.core.hasQuorum || member.core.parts.integrity.split !== undefined) return -1;
+  const voters = member.members().filter(({ isVoter }) => isVoter);
+  // The leader has just been confirmed by a majority, whoever was heard of here.
+  return Math.max(0, voters.filter(takesPart).length - quorumSize(voters.length));
+}
+
+const takesPart = ({ reachable, status }: MemberView): boolean =>
+  reachable && status.role !== 'quarantined' && status.disk === 'ok';
+
+/** Services whose instances are counted though nobody has said how many there are to be; the rest has no series anyway. */
+const SERVICES_MAX = 200;
+const PAGE = { limit: INSTANCES_COUNTED_AT_ONCE_MAX, bytesMax: PAGE_BYTES_MAX, withData: true };
+
+type ServiceCounts = Pick<Reading, 'instances' | 'expectations'>;
+
+/**
+ * Looked up a page at a time. Between two of them the member goes on, so the counts are those of a moment or two. `pause` resolves when
+ * the member has done what was due. Another tree may stand there by then.
+ */
+export async function countInstances(
+  tree: () => Tree,
+  pause: () => Promise<unknown>,
+): Promise<ServiceCounts> {
+  const instances: InstanceCount[] = [];
+  const expectations: ServiceExpectation[] = [];
+  const pages = childrenOf(tree, pause);
+  let passed = 0;
+  for await (const services of pages(SERVICES_ROOT))
+    for (const { path, data } of services) {
+      const service = nameOf(path);
+      const expected = expectedOf(decodeSettings(data)?.fields ?? {});
+      if (passed++ >= SERVICES_MAX && expected === 0) continue;
+      const { states, up } = await countStates(pages(path));
+      for (const [state, count] of states) instances.push({ service, state, count });
+      if (expected > 0) expectations.push({ service, expected, up });
+    }
+  return { instances, expectations };
+}
+
+/** The first evaluation of a service decodes its instances, so this pauses between services. */
+async function readHealth(
+  core: () => Member['core'],
+  pause: () => Promise<unknown>,
+): Promise<NamedHealth[]> {
+  const all: NamedHealth[] = [];
+  let instances = 0;
+  for await (const services of childrenOf(() => core().tree, pause)(SERVICES_ROOT))
+    for (const { path, stat } of services) {
+      const service = nameOf(path);
+      const { health, reason } = core().parts.clients.healthOf(service);
+      all.push({ service, health, reason });
+      instances += stat.childCount;
+      if (instances < INSTANCES_COUNTED_AT_ONCE_MAX) continue;
+      instances = 0;
+      await pause();
+    }
+  return all;
+}
+
+/** Pages of a node's children. Between them, after `INSTANCES_COUNTED_AT_ONCE_MAX` nodes, the member goes on with its work. */
+function childrenOf(tree: () => Tree, pause: () => Promise<unknown>) {
+  let looked = 0;
+  return async function* (parent: string): AsyncGenerator<readonly TreeNode[]> {
+    for (let after: string | undefined = ''; after !== undefined; ) {
+      const page: NodePage | undefined = tree().children(parent, { ...PAGE, after });
+      const nodes: readonly TreeNode[] = page?.nodes ?? [];
+      yield nodes;
+      after = page?.more === true ? nameOf(nodes.at(-1)!.path) : undefined;
+      looked += nodes.length;
+      if (looked < INSTANCES_COUNTED_AT_ONCE_MAX) continue;
+      looked = 0;
+      await pause();
+    }
+  };
+}
+
+async function countStates(pages: AsyncIterable<readonly TreeNode[]>) {
+  const states = new Map<string, number>();
+  let up = 0;
+  for await (const nodes of pages)
+    for (const node of nodes) {
+      const instance = decodeInstance(node);
+      if (instance === undefined) continue;
+      const shown = shownState(instance);
+      states.set(shown, (states.get(shown) ?? 0) + 1);
+      if (isHealthy(instance)) up++;
+    }
+  return { states, up };
+}

@@ -1,0 +1,146 @@
+/**
+ * Operators' acts, replicated: the last of them. At most one a revision. When it is full, the oldest act of whoever has most there
+ * goes, so that nobody can wipe the traces of others, or his own, by doing something harmless very often. Acts about access and membership
+ * have places of their own.
+ *
+ * Invariant: what goes follows from the rows alone, for a member that has loaded them must choose as all others do.
+ */
+
+import type { AuditRow } from '../codec/row.js';
+import { countBefore } from '../lib/collections/binary-search.js';
+import { signerOf } from '../model/access.js';
+import { type AuditEntry, GRAVE_ACTIONS } from '../model/audit-records.js';
+import type { Revision } from '../model/ids.js';
+import { AUDIT_ENTRIES_KEPT, AUDIT_ENTRIES_MAX } from '../model/limits.js';
+import { fullName, rootAbove } from '../model/namespace.js';
+import { ROOT } from '../model/path.js';
+import { KeptRow, type TrackedRow, type Tracker } from './dirty-tracking.js';
+
+type AuditRecord = KeptRow<AuditRow>;
+
+export interface AuditRequest {
+  readonly before: Revision;
+  readonly limit: number;
+  /** The others are passed over. */
+  readonly isShown?: (entry: AuditEntry) => boolean;
+}
+
+/** To whom acts are counted. */
+interface Holder {
+  count: number;
+}
+
+interface Signer {
+  readonly holder: Holder;
+  /** The oldest first. */
+  readonly acts: AuditRecord[];
+}
+
+/**
+ * Some of the acts, by who did them. All of a namespace other than the default one are counted together: its admin makes himself as
+ * many names as he likes.
+ */
+class Share {
+  readonly #signers = new Map<string, Signer>();
+  readonly #holders = new Map<string, Holder>();
+  size = 0;
+
+  add(record: AuditRecord): void {
+    const name = signerIn(record);
+    const signer = this.#signers.get(name) ?? { holder: this.#holderOf(record), acts: [] };
+    this.#signers.set(name, signer);
+    signer.acts.push(record);
+    signer.holder.count++;
+    this.size++;
+  }
+
+  /** The oldest of whoever has most. Of several who have as many, the oldest of all theirs. */
+  takeSurplus(): AuditRecord {
+    let most: Signer = { holder: { count: 0 }, acts: [] };
+    for (const signer of this.#signers.values()) if (hasMore(signer, most)) most = signer;
+    const oldest = most.acts.shift()!;
+    if (most.acts.length === 0) this.#signers.delete(signerIn(oldest));
+    if (--most.holder.count === 0) this.#holders.delete(holderOf(oldest));
+    this.size--;
+    return oldest;
+  }
+
+  #holderOf(record: AuditRecord): Holder {
+    const name = holderOf(record);
+    const holder = this.#holders.get(name) ?? { count: 0 };
+    this.#holders.set(name, holder);
+    return holder;
+  }
+}
+
+function hasMore({ holder, acts }: Signer, other: Signer): boolean {
+  const more = holder.count - other.holder.count || acts.length - other.acts.length;
+  return more > 0 || (more === 0 && acts[0]!.row.revision < other.acts[0]!.row.revision);
+}
+
+/** The same somebody is another one in each namespace. */
+function signerIn({ row: { subject, who } }: AuditRecord): string {
+  return fullName(rootAbove(subject), signerOf(who));
+}
+
+function holderOf(record: AuditRecord): string {
+  const root = rootAbove(record.row.subject);
+  return root === ROOT ? signerIn(record) : root;
+}
+
+export class AuditLog {
+  /** Oldest first. Those that are gone are among them until they are half of it. */
+  #records: AuditRecord[] = [];
+  readonly #grave = new Share();
+  readonly #others = new Share();
+  readonly #tracker: Tracker;
+
+  constructor(tracker: Tracker) {
+    this.#tracker = tracker;
+  }
+
+  get size(): number {
+    return this.#grave.size + this.#others.size;
+  }
+
+  records(): readonly AuditRecord[] {
+    return this.#records.filter(isThere);
+  }
+
+  add(entry: AuditEntry): void {
+    this.#tracker.created(this.load({ table: 'audit', ...entry }));
+    if (this.size <= AUDIT_ENTRIES_MAX) return;
+    const surplus = this.#grave.size > AUDIT_ENTRIES_KEPT ? this.#grave : this.#others;
+    this.#tracker.removed(surplus.takeSurplus());
+    if (this.#records.length >= 2 * this.size) this.#records = this.#records.filter(isThere);
+  }
+
+  /** Rows come in the order of their revisions. */
+  load(row: AuditRow): TrackedRow {
+    const record = new KeptRow(`a${row.revision}`, row);
+    this.#records.push(record);
+    (GRAVE_ACTIONS.has(row.action) ? this.#grave : this.#others).add(record);
+    return record;
+  }
+
+  /** Those before a revision, newest first; before 0 stands for all. */
+  page({ before, limit, isShown }: AuditRequest) {
+    const entries: AuditEntry[] = [];
+    const isBefore = ({ row }: AuditRecord) => before === 0 || row.revision < before;
+    for (let at = countBefore(this.#records, isBefore); at > 0; ) {
+      const record = this.#records[--at]!;
+      if (record.isRemoved || isShown?.(record.row) === false) continue;
+      if (entries.length >= limit) return { entries, more: true };
+      entries.push(entryOf(record.row));
+    }
+    return { entries, more: false };
+  }
+}
+
+function isThere({ isRemoved }: AuditRecord): boolean {
+  return !isRemoved;
+}
+
+function entryOf({ revision, time, action, subject, who, why }: AuditRow): AuditEntry {
+  return { revision, time, action, subject, who, why };
+}

@@ -1,0 +1,135 @@
+/**
+ * Rules of access come and go, in each namespace its own. While they are enforced somebody is admin of the cluster: nobody
+ * can lock everybody out.
+ */
+import {
+  builtInGrants,
+  type NamedRule,
+  type Rule,
+  type RuleKind,
+  type TokenRule,
+} from '../../model/access.js';
+import type { RemoveRule, SetRule } from '../../model/command.js';
+import { RULES_MAX } from '../../model/limits.js';
+import { namespaceOf } from '../../model/namespace.js';
+import type { Outcome, Refused } from '../../model/outcome.js';
+import { ROOT } from '../../model/path.js';
+import { DONE, refused, type Work } from '../apply-context.js';
+
+const TOKEN = 'token:';
+
+export function applySetRule(body: SetRule, work: Work): Outcome {
+  const meant = ruleMeant(body, work);
+  if ('type' in meant) return meant;
+  const { name, rule } = meant;
+  const refusal = ruleProblem({ name, rule }, work) ?? lockOut({ name, rule }, work);
+  if (refusal !== undefined) return refusal;
+  const stored = rule.kind === 'token' ? withResetRevision(name, rule, work) : rule;
+  work.state.rights.set(work.root, { name, rule: stored });
+  work.audit('access', subjectOf(rule, name), body);
+  return DONE;
+}
+
+export function applyRemoveRule(body: RemoveRule, work: Work): Outcome {
+  const { root } = work;
+  const { what, name } = removalMeant(body, root);
+  const { rights } = work.state;
+  const subject = name === '' ? what : `${what} ${name}`;
+  if (!rights.has(root, what, name)) return refused('NO_NODE', subject);
+  const mayLockOut = root === ROOT && rights.mode === 'enforce' && what !== 'mode';
+  if (mayLockOut && !rights.hasAdminBeside(what, name))
+    return refused('INVALID_ARGUMENT', lastAdmin(what, name));
+  rights.remove(root, what, name);
+  work.audit('access', `${subject} removed`, body);
+  return DONE;
+}
+
+/** Whoever is a token loses its roles with it. */
+export function removalMeant(
+  { what, name }: RemoveRule,
+  root: string,
+): Pick<RemoveRule, 'what' | 'name'> {
+  const token = what === 'holder' ? ownToken(name, root) : undefined;
+  return token === undefined ? { what, name } : { what: 'token', name: token };
+}
+
+/** A token has its roles by its own rule. A second one for whoever bears it could take none of them away. */
+export function ruleMeant(
+  { name, rule }: SetRule,
+  { root, state }: Pick<Work, 'root' | 'state'>,
+): NamedRule | Refused {
+  const token = rule.kind === 'holder' ? ownToken(name, root) : undefined;
+  if (rule.kind === 'token') return { name, rule: afterFormer(rule, state.rights.own(root, name)) };
+  if (rule.kind !== 'holder' || token === undefined) return { name, rule };
+  const known = state.rights.token(name.slice(TOKEN.length));
+  if (known === undefined)
+    return refused('INVALID_ARGUMENT', `there is no token "${token}": make it with these roles`);
+  return { name: token, rule: { ...known, roles: rule.roles } };
+}
+
+/** The former secret stays good for as long as was asked, and no longer than it would have been. A retry changes nothing. */
+function afterFormer({ former, ...rule }: TokenRule, known: TokenRule | undefined): TokenRule {
+  if (former === undefined || known === undefined) return rule;
+  if (known.hash === rule.hash) return { ...rule, ...(known.former && { former: known.former }) };
+  const endsAt = known.endsAt === 0 ? former.endsAt : Math.min(former.endsAt, known.endsAt);
+  return { ...rule, former: { hash: known.hash, endsAt } };
+}
+
+/** Notes a replacement that ends the former secret at once. Any other change keeps the last one. */
+function withResetRevision(name: string, rule: TokenRule, work: Work): TokenRule {
+  const { rights } = work.state;
+  const known = rights.own(work.root, name);
+  if (known === undefined) return rule;
+  const isReset = known.hash !== rule.hash && rule.former === undefined;
+  const resetRevision = isReset && rights.mode === 'enforce' ? work.revision : known.resetRevision;
+  return resetRevision === undefined ? rule : { ...rule, resetRevision };
+}
+
+/** The name of a token of this namespace; undefined: it is somebody else, or all whose names begin so. */
+function ownToken(identity: string, root: string): string | undefined {
+  const start = root === ROOT ? TOKEN : `${TOKEN}${namespaceOf(root)}/`;
+  const name = identity.startsWith(start) ? identity.slice(start.length) : '';
+  return name === '' || name.endsWith('*') || name.includes('/') ? undefined : name;
+}
+
+function ruleProblem({ name, rule }: NamedRule, { root, state }: Work): Refused | undefined {
+  const { rights } = state;
+  // Members fetch the keys of issuers from where the rule says, so that is for the admins of the cluster.
+  if (root !== ROOT && (rule.kind === 'mode' || rule.kind === 'issuer'))
+    return refused(
+      'INVALID_ARGUMENT',
+      `a rule of kind ${rule.kind} is for all namespaces: write it in the default one`,
+    );
+  if (!rights.has(root, rule.kind, name) && !rights.hasRoom(root))
+    return refused(
+      'TOO_LARGE',
+      `${rights.size} of ${RULES_MAX} rules of access are taken, most of them here: remove some`,
+    );
+  if (rule.kind === 'role' && name === 'admin')
+    return refused('INVALID_ARGUMENT', 'the role admin may do everything, and cannot be changed');
+  const roles = 'roles' in rule ? rule.roles : [];
+  const isRole = (role: string) =>
+    rights.has(root, 'role', role) || builtInGrants(role) !== undefined;
+  const unknown = roles.find((role) => !isRole(role));
+  if (unknown === undefined) return undefined;
+  return refused('INVALID_ARGUMENT', `there is no role "${unknown}": make it first`);
+}
+
+function lockOut({ name, rule }: NamedRule, { root, state }: Work): Refused | undefined {
+  const { rights } = state;
+  const mode = rule.kind === 'mode' ? rule.mode : rights.mode;
+  const isAdmin = 'roles' in rule && rule.roles.includes('admin');
+  if (root !== ROOT || mode !== 'enforce' || isAdmin) return undefined;
+  if (rights.hasAdminBeside(rule.kind, name)) return undefined;
+  return refused('INVALID_ARGUMENT', lastAdmin(rule.kind, name));
+}
+
+function lastAdmin(kind: RuleKind, name: string): string {
+  return kind === 'mode'
+    ? 'nobody has the role admin: give it to somebody first'
+    : `nobody but ${name} has the role admin: give it to somebody else first`;
+}
+
+function subjectOf(rule: Rule, name: string): string {
+  return rule.kind === 'mode' ? `mode ${rule.mode}` : `${rule.kind} ${name}`;
+}

@@ -1,0 +1,104 @@
+/**
+ * The events of the recent past, for watches that resume or lag: bounded by count and bytes. It is not
+ * replicated: after a start it begins anew at the revision that was loaded.
+ * Invariant: every event above `floor` is held.
+ */
+import type { EventBatch, TreeEvent } from '../model/event.js';
+import type { Revision } from '../model/ids.js';
+import { HISTORY_BYTES_MAX, HISTORY_EVENTS_MAX } from '../model/limits.js';
+import { EventRing } from './event-ring.js';
+
+export interface HistoryOptions {
+  readonly historyEventsMax?: number;
+  readonly historyBytesMax?: number;
+}
+
+/** One piece of history; ask again after `through` while it is below the tree's revision. */
+export interface HistoryPage {
+  /** Whole batches as they were made where all events match, else cut to those that do. */
+  readonly batches: readonly EventBatch[];
+  /** Everything that matches up to here is in this page or an earlier one. */
+  readonly through: Revision;
+}
+
+/** What an event takes besides its path and data: its place among the others, and the rest of its row. */
+const EVENT_BYTES = 120;
+
+export class History {
+  readonly #ring = new EventRing();
+  #bytes = 0;
+  #floor: Revision;
+  readonly #eventsMax: number;
+  readonly #bytesMax: number;
+
+  constructor(floor: Revision, options: HistoryOptions = {}) {
+    this.#floor = floor;
+    this.#eventsMax = options.historyEventsMax ?? HISTORY_EVENTS_MAX;
+    this.#bytesMax = options.historyBytesMax ?? HISTORY_BYTES_MAX;
+  }
+
+  get floor(): Revision {
+    return this.#floor;
+  }
+
+  get events(): number {
+    return this.#ring.length;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** With how much data its events hold. */
+  push(batch: EventBatch, dataBytes: number): void {
+    const bytes = dataBytes + bytesBesidesData(batch);
+    this.#ring.push(batch, bytes);
+    this.#bytes += bytes;
+    while (this.#isOver() && this.#ring.length > 0) this.#dropFirst();
+  }
+
+  /** Batches above `revision` whose events match, oldest first, looking at no more than `scanMax` batches. */
+  since(
+    revision: Revision,
+    matches: (event: TreeEvent) => boolean,
+    page: { readonly now: Revision; readonly scanMax: number },
+  ): HistoryPage | 'compacted' {
+    if (revision < this.#floor) return 'compacted';
+    const batches: EventBatch[] = [];
+    let through = revision;
+    let at = this.#ring.firstAbove(revision);
+    for (let left = page.scanMax; left > 0 && at < this.#ring.length; left--) {
+      const batch = this.#ring.batchAt(at);
+      const matching = matchingBatch(batch, matches);
+      if (matching !== undefined) batches.push(matching);
+      through = batch.revision;
+      at += batch.events.length;
+    }
+    return { batches, through: at === this.#ring.length ? page.now : through };
+  }
+
+  #isOver(): boolean {
+    return this.#ring.length > this.#eventsMax || this.#bytes > this.#bytesMax;
+  }
+
+  #dropFirst(): void {
+    const { revision, weight } = this.#ring.shift();
+    this.#bytes -= weight;
+    this.#floor = revision;
+  }
+}
+
+function matchingBatch(
+  batch: EventBatch,
+  matches: (event: TreeEvent) => boolean,
+): EventBatch | undefined {
+  if (batch.events.every(matches)) return batch;
+  const events = batch.events.filter(matches);
+  return events.length === 0 ? undefined : { revision: batch.revision, events };
+}
+
+function bytesBesidesData(batch: EventBatch): number {
+  let bytes = 0;
+  for (const event of batch.events) bytes += EVENT_BYTES + event.path.length;
+  return bytes;
+}

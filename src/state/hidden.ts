@@ -1,0 +1,90 @@
+/**
+ * The tree as ZooKeeper's clients see it. An ephemeral node ends with its session there, so a
+ * listed suspect whose session timed out is *hidden* from them. Restored suspects and those of a
+ * probe timeout are not. Without placeholder sessions, nothing here visits a node.
+ */
+import { type NameList, NO_NAMES, type NodeStat } from '../model/node.js';
+import { isWithin, nameOf, parentPath } from '../model/path.js';
+import type { NodeRecord, NodeTable } from './nodes.js';
+import type { SessionTable } from './sessions.js';
+import type { SuspectTable } from './suspects.js';
+
+interface Tables {
+  readonly nodes: NodeTable;
+  readonly sessions: SessionTable;
+  readonly suspects: SuspectTable;
+}
+
+export class HiddenNodes {
+  readonly #state: Tables;
+  /** Keyed by the complete list. A child that is hidden or reclaimed raises `childrenRevision`. */
+  readonly #names = new WeakMap<NameList, { revision: number; names: NameList }>();
+
+  constructor(state: Tables) {
+    this.#state = state;
+  }
+
+  get mayExist(): boolean {
+    return this.#state.sessions.keepers.size > 0;
+  }
+
+  includes(node: NodeRecord | undefined): boolean {
+    if (node === undefined || !this.mayExist) return false;
+    return this.#state.sessions.get(node.owner)?.keeping === 'loss';
+  }
+
+  has(path: string): boolean {
+    return this.mayExist && this.includes(this.#state.nodes.get(path));
+  }
+
+  /** The hidden children of a node, in no particular order. */
+  childrenOf(path: string): NodeRecord[] {
+    const { nodes, suspects } = this.#state;
+    if (!this.mayExist) return [];
+    const children = suspects.inService(path).map((row) => nodes.get(row.path));
+    return children.filter((node): node is NodeRecord => this.includes(node));
+  }
+
+  /** The stat of the node at `path`, with a child count that omits hidden children. */
+  visibleStat(path: string, stat: NodeStat): NodeStat {
+    const hidden = this.mayExist ? this.childrenOf(path).length : 0;
+    return hidden === 0 ? stat : { ...stat, childCount: stat.childCount - hidden };
+  }
+
+  /** The names of the children that are not hidden. Not for use within a transaction. */
+  visibleNames(path: string): NameList {
+    const parent = this.#state.nodes.get(path);
+    if (parent?.children === undefined) return NO_NAMES;
+    const all = parent.children.names();
+    const revision = parent.stat.childrenRevision;
+    const cached = this.#names.get(all);
+    if (cached?.revision === revision) return cached.names;
+    const names = without(all, new Set(this.childrenOf(path).map((node) => nameOf(node.path))));
+    this.#names.set(all, { revision, names });
+    return names;
+  }
+
+  /** How many hidden nodes a walk from `path` finds that enters only where `mayEnter` allows. */
+  countBelow(path: string, mayEnter: (path: string) => boolean): number {
+    let count = 0;
+    for (const service of this.#state.suspects.services()) {
+      if (!isWithin(service, path)) continue;
+      const way = [service, parentPath(service)!].filter((step) => isWithin(step, path));
+      if (way.every(mayEnter)) count += this.childrenOf(service).length;
+    }
+    return count;
+  }
+}
+
+/** Parts without such a name keep their identity, and with it their cached encoding. */
+function without(list: NameList, omitted: ReadonlySet<string>): NameList {
+  if (omitted.size === 0) return list;
+  const parts = list.parts.map((part) => {
+    const all = Array.from({ length: part.size }, (_, place) => part.at(place));
+    const kept = all.filter((name) => !omitted.has(name));
+    if (kept.length === all.length) return part;
+    return { size: kept.length, at: (place: number) => kept[place]! };
+  });
+  const omittedBytes = [...omitted].reduce((sum, name) => sum + name.length, 0);
+  return { size: list.size - omitted.size, bytes: list.bytes - omittedBytes, parts };
+}

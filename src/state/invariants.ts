@@ -1,0 +1,208 @@
+/** The invariants of the whole state, asserted by tests and the simulator. */
+import { assert } from '../lib/assert.js';
+import { NO_SESSION } from '../model/ids.js';
+import {
+  AUDIT_ENTRIES_MAX,
+  DEPARTURES_MAX,
+  DEPARTURES_PER_SERVICE_MAX,
+  PAST_BYTES_MAX,
+  PAST_PATH_BYTES_MAX,
+  PAST_VALUE_BYTES,
+  PAST_VALUES_PER_PATH_MAX,
+} from '../model/limits.js';
+import { fullPathProblem, rootAbove } from '../model/namespace.js';
+import { isWithin } from '../model/path.js';
+import { type AccessList, OPEN_ACCESS } from './acl.js';
+import { Digest } from './dirty-tracking.js';
+import type { NodeRecord, NodeTable } from './nodes.js';
+import type { QuotaRecord } from './quotas.js';
+import { bytesInSlab, type Slab } from './row-store.js';
+import { SessionRecord } from './sessions.js';
+import type { TreeState } from './tables.js';
+import type { PastTable } from './value-history.js';
+
+export function checkState(state: TreeState): void {
+  const { nodes } = state;
+  let linked = 1 + nodes.rootCount;
+  for (const node of nodes.values()) {
+    checkNode(node, state);
+    linked += checkChildren(node, state);
+  }
+  assert(linked === nodes.size, 'every node but the roots is listed by its parent');
+  if (nodes.rootCount > 0) checkNamespaces(nodes);
+  checkCounts(state);
+  for (const session of state.sessions.values()) checkSession(session, state);
+  checkSlabs(state);
+  checkAccess(state);
+  checkRecords(state);
+  checkSuspects(state);
+  checkDigest(state);
+}
+
+function checkNamespaces(nodes: NodeTable): void {
+  const counts = new Map<string, number>();
+  for (const { path } of nodes.values()) {
+    const root = rootAbove(path);
+    assert(nodes.get(root) !== undefined, 'node of a namespace that is gone');
+    counts.set(root, (counts.get(root) ?? 0) + 1);
+  }
+  for (const [root, count] of counts)
+    assert(nodes.countIn(root) === count, 'namespace miscounts its nodes');
+}
+
+function checkCounts({ nodes, dataBytes, ephemeralCount }: TreeState): void {
+  let [bytes, owned] = [0, 0];
+  for (const node of nodes.values()) {
+    if (node.parent !== undefined) bytes += node.path.length + node.dataLength;
+    if (node.owner !== NO_SESSION) owned++;
+  }
+  assert(bytes === dataBytes, 'paths and data are more than was counted, or less');
+  assert(owned === ephemeralCount, 'ephemeral nodes are more than were counted, or fewer');
+}
+
+function checkNode(node: NodeRecord, state: TreeState): void {
+  assert(state.nodes.get(node.path) === node, 'node under another path');
+  assert(fullPathProblem(node.path) === undefined, 'node of no path');
+  assert(!node.isRemoved, 'removed node in the table');
+  const { kind, owner, createRevision, modifyRevision, incarnation, ttlMs } = node.stat;
+  assert(modifyRevision <= state.revision, 'node from the future');
+  assert(createRevision <= modifyRevision, 'changed before it was created');
+  assert(incarnation <= modifyRevision, 'claimed after the last change');
+  assert((kind === 'ephemeral') === (owner !== NO_SESSION), 'owner and kind disagree');
+  assert((kind === 'ttl') === ttlMs > 0, 'ttl and kind disagree');
+  const mayFade = kind === 'container' || kind === 'ttl';
+  assert(
+    state.fading.has(node) === mayFade,
+    'node that goes by itself is not known, or another is',
+  );
+  if (owner === NO_SESSION) return;
+  assert(node.childCount === 0, 'ephemeral node with children');
+  const session = state.sessions.get(owner);
+  assert(session !== undefined, 'ephemeral node of a session that is gone');
+  assert(session.ephemerals.has(node), 'ephemeral node not known to its session');
+}
+
+/** How many it lists. */
+function checkChildren(node: NodeRecord, state: TreeState): number {
+  if (node.children === undefined) return 0;
+  const cursor = node.children.cursor();
+  let previous = '';
+  let count = 0;
+  for (let child = cursor.next(); child !== undefined; child = cursor.next()) {
+    assert(child.path > previous, 'children out of order');
+    assert(state.nodes.get(child.path) === child, 'listed child is not in the table');
+    assert(child.parent === node, 'child of another parent');
+    assert(child.stat.sequence < node.createCount, 'child outside its parent’s count');
+    previous = child.path;
+    count++;
+  }
+  assert(count === node.children.size && count > 0, 'count of children is wrong');
+  assert(count <= node.createCount, 'more children than were ever created');
+  return count;
+}
+
+function checkSession(session: SessionRecord, state: TreeState): void {
+  assert(state.sessions.get(session.id) === session, 'session under another id');
+  assert(state.sessions.withSecret(session.secretHash) === session, 'session lost by its secret');
+  assert(session.epoch >= 1, 'session never attached');
+  assert(session.windowCount <= session.lastSeq, 'more outcomes than requests');
+  for (const node of session.ephemerals) {
+    assert(state.nodes.get(node.path) === node, 'session owns a node that is gone');
+    assert(node.owner === session.id, 'session owns another’s node');
+  }
+  const { window } = session.asRow();
+  for (let i = 0; i < window.length; i++) {
+    const expected = session.lastSeq - window.length + 1 + i;
+    assert(window[i]!.seq === expected, 'gap in the window');
+  }
+}
+
+/** Each slab counts exactly the rows that stand in it. */
+function checkSlabs(state: TreeState): void {
+  const live = new Map<Slab, number>();
+  for (const node of state.nodes.values()) {
+    live.set(node.slab, (live.get(node.slab) ?? 0) + bytesInSlab(node));
+  }
+  for (const [slab, bytes] of live) assert(slab.live === bytes, 'slab miscounts its rows');
+}
+
+/** Each list counts exactly the nodes that have it. */
+function checkAccess({ nodes, access }: TreeState): void {
+  const holders = new Map<AccessList, number>();
+  for (const node of nodes.values()) {
+    assert(access.get(node.access.id) === node.access, 'node of an unknown access list');
+    if (node.access !== OPEN_ACCESS) holders.set(node.access, (holders.get(node.access) ?? 0) + 1);
+  }
+  for (const [list, count] of holders) assert(list.holders === count, 'list miscounts its nodes');
+}
+
+function checkRecords(state: TreeState): void {
+  for (const node of state.fading) {
+    assert(state.nodes.get(node.path) === node, 'node to go by itself is gone');
+  }
+  for (const quota of state.quotas.records()) checkQuota(quota, state);
+  let departures = 0;
+  for (const count of state.departures.counts()) {
+    assert(count > 0 && count <= DEPARTURES_PER_SERVICE_MAX, 'departures of a service unbounded');
+    departures += count;
+  }
+  assert(departures === state.departures.size, 'departures miscounted');
+  assert(departures <= DEPARTURES_MAX, 'departures unbounded');
+  assert(state.audit.size <= AUDIT_ENTRIES_MAX, 'audit unbounded');
+  checkPast(state.past);
+}
+
+function checkSuspects(state: TreeState): void {
+  const { nodes, suspects, sessions } = state;
+  for (const { row } of suspects.records()) {
+    const node = nodes.get(row.path);
+    const isPlaceholder = node !== undefined && state.ownerOf(node)?.keeping === 'loss';
+    if (row.source === 'probe') assert(node !== undefined && !isPlaceholder, 'probed node is gone');
+    else assert(node === undefined || isPlaceholder, 'suspect is registered again');
+  }
+  for (const { keeping, ephemerals } of sessions.keepers)
+    for (const { path } of keeping === 'loss' ? ephemerals : [])
+      assert(suspects.get(path) !== undefined, 'listed suspect without a row');
+}
+
+function checkPast(past: PastTable): void {
+  const sizes = new Map<string, { values: number; bytes: number }>();
+  for (const { path, size } of past.records()) {
+    const sum = sizes.get(path) ?? { values: 0, bytes: 0 };
+    sizes.set(path, { values: sum.values + 1, bytes: sum.bytes + size });
+  }
+  let bytes = 0;
+  for (const [path, sum] of sizes) {
+    assert(past.of(path).length === sum.values, 'past value not known by its path');
+    assert(sum.values <= PAST_VALUES_PER_PATH_MAX, 'past values of a path unbounded');
+    assert(sum.bytes <= PAST_PATH_BYTES_MAX, 'past of a path too large');
+    bytes += sum.bytes + PAST_VALUE_BYTES + path.length;
+  }
+  assert(bytes === past.bytes, 'past miscounted');
+  assert(bytes <= PAST_BYTES_MAX, 'past unbounded');
+}
+
+function checkQuota(quota: QuotaRecord, state: TreeState): void {
+  let nodes = 0;
+  let bytes = 0;
+  for (const node of state.nodes.values()) {
+    if (!isWithin(node.path, quota.row.path)) continue;
+    nodes++;
+    bytes += node.dataLength;
+  }
+  assert(quota.nodes === nodes && quota.bytes === bytes, 'quota miscounts what stands under it');
+}
+
+/** The running sum equals one made from nothing. */
+function checkDigest(state: TreeState): void {
+  const fresh = new Digest();
+  for (const node of state.nodes.values()) fresh.recount(node);
+  for (const session of state.sessions.values()) {
+    const copy = SessionRecord.load(session.asRow());
+    assert(copy !== undefined, 'window that cannot be loaded');
+    fresh.recount(copy);
+  }
+  for (const table of Object.values(state.tables))
+    for (const row of table.records()) fresh.recount(row);
+  assert(fresh.text() === state.tracker.digest.text(), 'digest does not match the rows');
+}

@@ -1,0 +1,132 @@
+/**
+ * Builds a state from the rows of a checkpoint, slice by slice. Rows must come in the order of their keys.
+ * Whatever does not decode or link marks the whole as damaged; that what was loaded is what was saved is
+ * for the caller to tell, by comparing digests.
+ */
+import {
+  decodeNodeTies,
+  decodeRow,
+  isNodeRow,
+  type NodeTies,
+  type Row,
+  type SessionRow,
+} from '../codec/row.js';
+import { NO_SESSION, type Revision } from '../model/ids.js';
+import { rootAbove } from '../model/namespace.js';
+import { parentPath, ROOT } from '../model/path.js';
+import type { AccessList } from './acl.js';
+import type { TrackedRow } from './dirty-tracking.js';
+import type { HistoryOptions } from './event-history.js';
+import { NodeRecord } from './nodes.js';
+import { SessionRecord } from './sessions.js';
+import { TreeState } from './tables.js';
+
+export class StateLoader {
+  readonly #state: TreeState;
+  #isDamaged = false;
+  #hasRoot = false;
+  /** Of nodes. */
+  #lastPath = '';
+  #lastParent: NodeRecord | undefined = undefined;
+
+  constructor(revision: Revision, options: HistoryOptions) {
+    this.#state = new TreeState(options, revision);
+  }
+
+  /** Rows that are not of the state (the writer's own) must be left out. */
+  add(rows: Iterable<Row>): void {
+    for (const row of rows) {
+      if (!this.#addRow(row)) this.#isDamaged = true;
+    }
+    this.#state.tracker.digest.settle();
+  }
+
+  /** undefined when the rows do not make a state. */
+  finish(): TreeState | undefined {
+    if (this.#isDamaged) return undefined;
+    if (!this.#hasRoot) this.#state.tracker.created(this.#state.nodes.root);
+    return this.#state;
+  }
+
+  #addRow(row: Row): boolean {
+    if (isNodeRow(row)) return this.#addNode(row);
+    const decoded = decodeRow(row);
+    if (decoded === undefined || decoded.table === 'node') return false;
+    if (decoded.table === 'session') return this.#addSession(decoded);
+    const table: { load(row: never): TrackedRow } = this.#state.tables[decoded.table];
+    this.#state.tracker.digest.include(table.load(decoded as never), row.key, row.value);
+    return true;
+  }
+
+  #addSession(row: SessionRow): boolean {
+    const session = SessionRecord.load(row);
+    if (session === undefined) return false;
+    this.#state.sessions.add(session);
+    this.#state.tracker.digest.note(session);
+    return true;
+  }
+
+  #addNode({ key, value }: Row): boolean {
+    const ties = decodeNodeTies({ key, value });
+    const node = ties && this.#link(ties, value);
+    if (node === undefined) return false;
+    this.#state.tracker.digest.include(node, key, value);
+    return true;
+  }
+
+  /** The value is kept as it is: it decoded, and every row has one encoding only. */
+  #link(ties: NodeTies, value: Uint8Array): NodeRecord | undefined {
+    const { path, acl, dataLength } = ties;
+    // In order, none comes twice.
+    if (path <= this.#lastPath) return undefined;
+    this.#lastPath = path;
+    const list = this.#state.access.intern(acl);
+    if (path === ROOT) return this.#loadRoot(list, value, dataLength);
+    if (path === rootAbove(path)) return this.#loadNamespace(path, list, { value, dataLength });
+    const parent = this.#parentOf(path);
+    if (parent === undefined || !this.#isOwned(ties)) return undefined;
+    const node = new NodeRecord(path, list, parent);
+    this.#state.rows.load(node, value, dataLength);
+    this.#state.linkNode(node);
+    return node;
+  }
+
+  #isOwned({ kind, owner }: NodeTies): boolean {
+    if ((kind === 'ephemeral') !== (owner !== NO_SESSION)) return false;
+    return owner === NO_SESSION || this.#state.sessions.get(owner) !== undefined;
+  }
+
+  /** Siblings follow each other. */
+  #parentOf(path: string): NodeRecord | undefined {
+    const last = this.#lastParent;
+    if (last !== undefined && isChild(path, last.path)) return last;
+    this.#lastParent = this.#state.nodes.get(parentPath(path)!);
+    return this.#lastParent;
+  }
+
+  /** Before anything is linked: its path comes first. */
+  #loadRoot(access: AccessList, value: Uint8Array, dataLength: number): NodeRecord {
+    const { nodes, quotas, rows } = this.#state;
+    const { root } = nodes;
+    this.#hasRoot = true;
+    this.#state.setAccess(root, access);
+    rows.load(root, value, dataLength);
+    if (quotas.size > 0) quotas.charge(root, 1, dataLength);
+    return root;
+  }
+
+  #loadNamespace(
+    path: string,
+    access: AccessList,
+    { value, dataLength }: { readonly value: Uint8Array; readonly dataLength: number },
+  ): NodeRecord {
+    const root = new NodeRecord(path, access, undefined);
+    this.#state.rows.load(root, value, dataLength);
+    this.#state.addRoot(root);
+    return root;
+  }
+}
+
+function isChild(path: string, parent: string): boolean {
+  return path.lastIndexOf('/') === parent.length && path.startsWith(parent);
+}

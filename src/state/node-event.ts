@@ -1,0 +1,91 @@
+/**
+ * An event as the tree makes it. It holds the row that the node had then, and looks up in it what somebody
+ * asks for: of most events nobody asks.
+ */
+import type { Cause, EventType, TreeEvent } from '../model/event.js';
+import type { Revision } from '../model/ids.js';
+import type { NodeStat, Override } from '../model/node.js';
+import { dataOf, type StoredRow, statOf } from './row-store.js';
+
+export interface ShownNode extends StoredRow {
+  readonly path: string;
+  readonly aclId: number;
+  readonly childCount: number;
+}
+
+/** The same event as of a node elsewhere. */
+export function eventAt(event: TreeEvent, path: string): TreeEvent {
+  if (!(event instanceof NodeEvent)) return { ...event, path };
+  const { aclId, childCount, bytes, offset, large, override } = event;
+  return new NodeEvent(event, { path, aclId, childCount, bytes, offset, large }, event, override);
+}
+
+/** What is behind an accessor here is looked up: copying an event by its fields would lose it. */
+export class NodeEvent implements TreeEvent, ShownNode {
+  readonly type: EventType;
+  readonly path: string;
+  readonly revision: Revision;
+  readonly ordinal: number;
+  readonly cause: Cause;
+  readonly aclId: number;
+  declare readonly override?: Override;
+  declare readonly wasVacant?: boolean;
+  declare readonly isHidden?: boolean;
+  readonly #childCount: number;
+  /** Not the slab, which would keep its holders. */
+  readonly #bytes: Uint8Array;
+  readonly #offset: number;
+  readonly #large: Uint8Array | undefined;
+
+  constructor(
+    what: Pick<TreeEvent, 'type' | 'cause' | 'wasVacant' | 'isHidden'>,
+    node: ShownNode,
+    place: Pick<TreeEvent, 'revision' | 'ordinal'>,
+    override?: Override,
+  ) {
+    this.type = what.type;
+    this.path = node.path;
+    this.revision = place.revision;
+    this.ordinal = place.ordinal;
+    this.cause = what.cause;
+    this.aclId = node.aclId;
+    this.#childCount = node.childCount;
+    this.#bytes = node.bytes;
+    this.#offset = node.offset;
+    this.#large = node.large;
+    if (override !== undefined) this.override = override;
+    if (what.wasVacant) this.wasVacant = true;
+    if (what.isHidden) this.isHidden = true;
+  }
+
+  /** Made anew for each who asks. */
+  get stat(): NodeStat {
+    return statOf(this, this.#childCount);
+  }
+
+  get data(): Uint8Array {
+    return dataOf(this);
+  }
+
+  get childCount(): number {
+    return this.#childCount;
+  }
+
+  get bytes(): Uint8Array {
+    return this.#bytes;
+  }
+
+  get offset(): number {
+    return this.#offset;
+  }
+
+  get large(): Uint8Array | undefined {
+    return this.#large;
+  }
+
+  /** Whether it has nothing that most events have not. */
+  get isPlain(): boolean {
+    if (this.wasVacant || this.isHidden) return false;
+    return this.#large === undefined && this.override === undefined;
+  }
+}

@@ -1,0 +1,199 @@
+/**
+ * The table of nodes: records by path, linked to their parents. Of what a node is, a record holds only what
+ * links it to others; the rest stands in its row, which a change replaces. Records never leave the tree; what
+ * leaves is a `NodeStat` or `TreeNode` made for the purpose.
+ * Invariant: a record is in the table exactly when it is in its parent's list of children.
+ */
+
+import type { ByteWriter } from '../codec/byte-buffer.js';
+import { decodePlace, isServicesRoot } from '../codec/instance.js';
+import type { StatDraft } from '../codec/node-row.js';
+import { writeNodeKey } from '../codec/row.js';
+import { assert } from '../lib/assert.js';
+import type { Revision, SessionId } from '../model/ids.js';
+import { rootAbove } from '../model/namespace.js';
+import type { NodeKind } from '../model/node.js';
+import { compareNames, ROOT } from '../model/path.js';
+import { type AccessList, OPEN_ACCESS } from './acl.js';
+import { ChildList } from './children.js';
+import { TrackedRow } from './dirty-tracking.js';
+import {
+  dataLengthOf,
+  dataOf,
+  kindOf,
+  NO_SLAB,
+  numberOf,
+  type RowHolder,
+  type Slab,
+  statOf,
+  writeStoredRow,
+} from './row-store.js';
+
+export class NodeRecord extends TrackedRow implements RowHolder {
+  readonly path: string;
+  readonly parent: NodeRecord | undefined;
+  /** The same as in the row, ready to be asked. */
+  access: AccessList;
+  children: ChildList<NodeRecord> | undefined = undefined;
+  slab: Slab = NO_SLAB;
+  offset = 0;
+  large: Uint8Array | undefined = undefined;
+
+  constructor(path: string, access: AccessList, parent: NodeRecord | undefined) {
+    super();
+    this.path = path;
+    this.parent = parent;
+    this.access = access;
+  }
+
+  get rowKey(): string {
+    return this.path;
+  }
+
+  get aclId(): number {
+    return this.access.id;
+  }
+
+  get bytes(): Uint8Array {
+    return this.slab.bytes;
+  }
+
+  /** A view on bytes that never change: a change puts others in their place. */
+  get data(): Uint8Array {
+    return dataOf(this);
+  }
+
+  get dataLength(): number {
+    return dataLengthOf(this);
+  }
+
+  get childCount(): number {
+    return this.children === undefined ? 0 : this.children.size;
+  }
+
+  /** Made anew for each who asks, theirs to change: the record follows when it is written back. */
+  get stat(): StatDraft {
+    return statOf(this, this.childCount);
+  }
+
+  get kind(): NodeKind {
+    return kindOf(this);
+  }
+
+  /** Not NO_SESSION exactly when the kind is ephemeral. */
+  get owner(): SessionId {
+    return numberOf(this, 'owner') as SessionId;
+  }
+
+  get version(): number {
+    return numberOf(this, 'version');
+  }
+
+  get createCount(): number {
+    return numberOf(this, 'createCount');
+  }
+
+  get createRevision(): Revision {
+    return numberOf(this, 'createRevision') as Revision;
+  }
+
+  get ordinal(): number {
+    return numberOf(this, 'ordinal');
+  }
+
+  writeKey(writer: ByteWriter): void {
+    writeNodeKey(this.path, writer);
+  }
+
+  writeValue(writer: ByteWriter): void {
+    writeStoredRow(this, writer);
+  }
+}
+
+export class NodeTable {
+  readonly #byPath = new Map<string, NodeRecord>();
+  /** Of the namespaces besides the default one, each with how many nodes there are in it. */
+  readonly #roots = new Map<string, { readonly node: NodeRecord; count: number }>();
+  /** Always there; its row is the state's to write. */
+  readonly root = new NodeRecord(ROOT, OPEN_ACCESS, undefined);
+
+  constructor() {
+    this.#byPath.set(ROOT, this.root);
+  }
+
+  get size(): number {
+    return this.#byPath.size;
+  }
+
+  get(path: string): NodeRecord | undefined {
+    return this.#byPath.get(path);
+  }
+
+  values(): Iterable<NodeRecord> {
+    return this.#byPath.values();
+  }
+
+  /** Of the namespaces besides the default one. */
+  get rootCount(): number {
+    return this.#roots.size;
+  }
+
+  /** The same in the order of their names. */
+  get roots(): readonly NodeRecord[] {
+    const roots = [...this.#roots.values()].map(({ node }) => node);
+    return roots.sort((a, b) => compareNames(a.path, b.path));
+  }
+
+  /** In one namespace, its root included. */
+  countIn(root: string): number {
+    if (root !== ROOT) return this.#roots.get(root)?.count ?? 0;
+    let others = 0;
+    for (const { count } of this.#roots.values()) others += count;
+    return this.#byPath.size - others;
+  }
+
+  /** Of a namespace. */
+  addRoot(node: NodeRecord): void {
+    this.#byPath.set(node.path, node);
+    this.#roots.set(node.path, { node, count: 1 });
+  }
+
+  removeRoot(node: NodeRecord): void {
+    assert(node.childCount === 0, 'namespace with nodes cannot go');
+    this.#byPath.delete(node.path);
+    this.#roots.delete(node.path);
+  }
+
+  link(node: NodeRecord): void {
+    assert(node.parent !== undefined, 'only the root has no parent');
+    this.#byPath.set(node.path, node);
+    this.#count(node, 1);
+    node.parent.children ??= new ChildList<NodeRecord>();
+    node.parent.children.insert(node);
+  }
+
+  unlink(node: NodeRecord): void {
+    const siblings = node.parent?.children;
+    assert(siblings !== undefined, 'node without a parent');
+    assert(node.childCount === 0, 'node with children cannot go');
+    siblings.remove(node);
+    if (siblings.size === 0) node.parent!.children = undefined;
+    this.#byPath.delete(node.path);
+    this.#count(node, -1);
+  }
+
+  #count({ path }: NodeRecord, difference: 1 | -1): void {
+    const root = this.#roots.size === 0 ? ROOT : rootAbove(path);
+    if (root !== ROOT) this.#roots.get(root)!.count += difference;
+  }
+}
+
+/** Whatever stands two levels below the root of services. */
+export function isInstance(node: NodeRecord): boolean {
+  return isServicesRoot(node.parent?.parent?.path);
+}
+
+/** A place on the roll that nobody fills: somebody made the node by hand. */
+export function isVacant(node: NodeRecord): boolean {
+  return isInstance(node) && decodePlace(node.data) === undefined;
+}

@@ -1,0 +1,162 @@
+/**
+ * What roles must allow for a change, by its kind (`commands/apply.ts`). It is asked before anything that the command names is
+ * looked at: whoever lacks a grant is told the same whether that is there or not. Instances are the exception: whose they are
+ * decides what is needed.
+ */
+import { instancePath, isInstancePath, SERVICES_ROOT, servicePath } from '../../codec/instance.js';
+import { unreachable } from '../../lib/assert.js';
+import type { Verb } from '../../model/access.js';
+import type {
+  CommandBody,
+  Create,
+  Deregister,
+  Register,
+  Transact,
+  TransactOperation,
+  TreeOperation,
+  UpdateInstance,
+} from '../../model/command.js';
+import { NO_INDEX, NO_SESSION } from '../../model/ids.js';
+import { fullPath, rootAbove } from '../../model/namespace.js';
+import { type AclEntry, PERMISSIONS_ALL } from '../../model/node.js';
+import type { Refused } from '../../model/outcome.js';
+import { parentPath } from '../../model/path.js';
+import { refused, type Work } from '../apply-context.js';
+import { isAt } from '../commands/catalog.js';
+
+/** What takes one grant, whatever is there. */
+export function needs<Body>(verb: Verb, placeOf: (body: Body, root: string) => string) {
+  return (body: Body, work: Work) => lacking(work, verb, placeOf(body, work.root));
+}
+
+export function strangerProblem(_: CommandBody, work: Work): Refused | undefined {
+  return work.state.rights.isKnown(work.envelope.identities, work.root)
+    ? undefined
+    : lacking(work, 'read', fullPath(work.root, SERVICES_ROOT));
+}
+
+/** What outlives its session is nobody's own: leaving it takes an operator, and so does taking its place. */
+export function registerProblem(body: Register, work: Work): Refused | undefined {
+  const path = servicePath(body.service);
+  if (body.isStatic) return lacking(work, 'operate', path);
+  const refusal = lacking(work, 'register', path);
+  return refusal === undefined && displacesStatic(body, work)
+    ? lacking(work, 'operate', path)
+    : refusal;
+}
+
+/** Whoever would be told that the id is in use is told so. */
+function displacesStatic(body: Register, { state }: Work): boolean {
+  const holder = state.nodes.get(instancePath(body.service, body.id));
+  if (holder === undefined || holder.owner !== NO_SESSION) return false;
+  return body.takeover || isAt(holder, body);
+}
+
+/**
+ * An operator acts in his own name, or whatever the claim is. The number of a claim proves nothing: all readers of the roll are
+ * told it. Whoever may register learns nothing here: that an id is taken he hears when he wants it. All others are told the
+ * same whether the instance is there or not.
+ */
+export function claimProblem(body: Deregister | UpdateInstance, work: Work): Refused | undefined {
+  const path = servicePath(body.service);
+  const isOperator = body.incarnation === NO_INDEX || ('who' in body && body.who !== '');
+  if (isOperator) return lacking(work, 'operate', path);
+  const unregistered = lacking(work, 'register', path);
+  if (!isOthers(body, work)) return unregistered;
+  const refusal = lacking(work, 'operate', path);
+  return refusal && (unregistered ?? refusal);
+}
+
+function isOthers(body: Deregister | UpdateInstance, { state, envelope }: Work): boolean {
+  const node = state.nodes.get(instancePath(body.service, body.id));
+  return node !== undefined && (node.owner === NO_SESSION || node.owner !== envelope.session);
+}
+
+export function transactionProblem(
+  { guards, operations }: Transact,
+  work: Work,
+): Refused | undefined {
+  for (const [i, { path }] of guards.entries()) {
+    const refusal = checkProblem(path, work);
+    if (refusal !== undefined) return { ...refusal, position: -1 - i };
+  }
+  for (const [position, operation] of operations.entries()) {
+    const refusal = stepProblem(operation, work);
+    if (refusal !== undefined) return { ...refusal, position };
+  }
+  return undefined;
+}
+
+function stepProblem(operation: TransactOperation, work: Work): Refused | undefined {
+  switch (operation.kind) {
+    case 'check':
+      return checkProblem(operation.path, work);
+    case 'raise':
+      return lacking(work, 'write', operation.path);
+    case 'create':
+    case 'set':
+    case 'delete':
+      return changeProblem(operation, work);
+    default:
+      return unreachable(operation);
+  }
+}
+
+function checkProblem(path: string, work: Work): Refused | undefined {
+  const refusal = lacking(work, 'read', path);
+  return refusal !== undefined && work.state.isOwnInstance(work.envelope, path)
+    ? undefined
+    : refusal;
+}
+
+/** Clients of ZooKeeper register by making a node, and leave by deleting it. */
+export function changeProblem(operation: TreeOperation, work: Work): Refused | undefined {
+  const refusal = lacking(work, 'write', placeOf(operation));
+  if (refusal === undefined) return undefined;
+  return isRegistration(operation, work) || createsAncestor(operation, work) ? undefined : refusal;
+}
+
+/**
+ * Whether the operation creates an empty ancestor of a path that the sender may write. Without
+ * this, `write /locks/web` would be useless until somebody else has created `/locks`.
+ */
+function createsAncestor(operation: TreeOperation, { state, envelope }: Work): boolean {
+  if (operation.kind !== 'create') return false;
+  const { path, acl } = operation;
+  if (path === rootAbove(path) || isInstancePath(path)) return false;
+  const isPlain = isEmptyPlace(operation) && acl.every(isForAll);
+  return isPlain && state.rights.mayWriteBelow(envelope.identities, path);
+}
+
+/** A numbered node stands beside the path that its name begins with, and may have any name there. */
+function placeOf(operation: TreeOperation): string {
+  const { kind, path } = operation;
+  return kind === 'create' && operation.sequential ? (parentPath(path) ?? path) : path;
+}
+
+function isRegistration(operation: TreeOperation, { state, envelope }: Work): boolean {
+  const { path } = operation;
+  const { identities } = envelope;
+  if (operation.kind !== 'create') return state.isOwnInstance(envelope, path);
+  // One with a list of its own would be counted, and seen by nobody.
+  if (!operation.acl.every(isForAll)) return false;
+  return isInstancePath(path)
+    ? operation.nodeKind === 'ephemeral' &&
+        state.rights.may(identities, 'register', placeOf(operation))
+    : isEmptyPlace(operation) && state.rights.mayRegisterBelow(identities, path);
+}
+
+/** Of a service, or of all of them: without settings. */
+function isEmptyPlace({ sequential, data, nodeKind }: Create): boolean {
+  const isPlain = nodeKind === 'persistent' || nodeKind === 'container';
+  return isPlain && !sequential && data.length === 0;
+}
+
+function isForAll({ scheme, id, permissions }: AclEntry): boolean {
+  return scheme === 'world' && id === 'anyone' && permissions === PERMISSIONS_ALL;
+}
+
+function lacking(work: Work, verb: Verb, path: string): Refused | undefined {
+  const { isAllowed, why } = work.state.rights.judge(work.envelope.identities, verb, path);
+  return isAllowed ? undefined : refused('DENIED', why);
+}

@@ -1,0 +1,156 @@
+/** Read-only access to the instances and suspects of services, for the leader and for queries. */
+import { decodeInstance, decodeSpec, instanceAt, SERVICES_ROOT } from '../codec/instance.js';
+import type { SuspectRow } from '../codec/record-row.js';
+import { madeOnce } from '../lib/collections/group-by.js';
+import { NO_INDEX, type Revision, type SessionId } from '../model/ids.js';
+import type { Instance } from '../model/instance.js';
+import { fullPath } from '../model/namespace.js';
+import { nameOf, parentPath } from '../model/path.js';
+import { isInstance, type NodeRecord } from './nodes.js';
+import { numberOf } from './row-store.js';
+import { addressKey } from './suspects.js';
+import type { TreeState } from './tables.js';
+
+/** An instance, as far as it affects which suspects are served. Overrides are applied. */
+export interface ServiceMember extends Pick<Instance, 'state' | 'tags' | 'suspect'> {
+  readonly path: string;
+  /** `NO_SESSION` for a static instance. */
+  readonly owner: SessionId;
+}
+
+export interface SuspectInfo extends Pick<Instance, 'state' | 'tags'> {
+  readonly path: string;
+  readonly row: SuspectRow;
+  /** Milliseconds since 1970, by the leader's clock. */
+  readonly timedOutAt: number;
+  /** Whether it is in the catalog, and so served. */
+  readonly isListed: boolean;
+}
+
+/** A registration at some address and port. */
+export interface AddressClaim {
+  readonly owner: SessionId;
+  readonly claimRevision: Revision;
+}
+
+const reportedBy = madeOnce(({ data }: SuspectRow) => {
+  const { state = 'DOWN', tags = {} } = decodeSpec('', '', data) ?? {};
+  return { state, tags };
+});
+
+export class ServiceMembers {
+  readonly #state: TreeState;
+  /** Saves parsing a node's JSON again while the node is unchanged. */
+  readonly #decoded = new WeakMap<NodeRecord, { revision: number; member?: ServiceMember }>();
+  readonly #addresses = new WeakMap<NodeRecord, { revision: number; key: string }>();
+
+  constructor(state: TreeState) {
+    this.#state = state;
+  }
+
+  get hasSuspects(): boolean {
+    return this.#state.suspects.size > 0;
+  }
+
+  /** The paths of the services that have suspects. */
+  servicesWithSuspects(): Iterable<string> {
+    return this.#state.suspects.services();
+  }
+
+  /** `service` is a path. Instances are decoded lazily; the iterator is valid until the next change. */
+  *instances(service: string): Iterable<ServiceMember> {
+    for (const node of childrenOf(this.#state.nodes.get(service))) {
+      const member = this.#memberAt(node);
+      if (member !== undefined) yield member;
+    }
+  }
+
+  /** The paths of the instances that a session owns. */
+  *pathsOwnedBy(session: SessionId): Iterable<string> {
+    for (const node of this.#state.sessions.get(session)?.ephemerals ?? [])
+      if (isInstance(node)) yield node.path;
+  }
+
+  /** `service` is a path. The order is unspecified. */
+  suspects(service: string): SuspectInfo[] {
+    const { suspects, nodes } = this.#state;
+    return suspects.inService(service).map((row) => {
+      const { path, source, time } = row;
+      const node = nodes.get(path);
+      const isListed =
+        node !== undefined && (source === 'session' || this.#memberAt(node)?.suspect === true);
+      const { state, tags } = this.#overridden(path, reportedBy(row));
+      return { state, tags, path, row, timedOutAt: time, isListed };
+    });
+  }
+
+  /** A suspect's instance as it was before the timeout, with an operator's drain applied. */
+  instanceOf({ path, data, revision, claimRevision }: SuspectRow): Instance {
+    const { nodes, overrides } = this.#state;
+    const spec = decodeSpec(nameOf(parentPath(path)!), nameOf(path), data)!;
+    const unlisted = { sequence: 0, createRevision: NO_INDEX, ordinal: 0 };
+    const stat = nodes.get(path)?.stat ?? {
+      ...unlisted,
+      modifyRevision: revision,
+      incarnation: claimRevision,
+    };
+    const override = overrides.get(path);
+    return instanceAt({ ...spec, suspect: true }, { stat, ...(override && { override }) });
+  }
+
+  /**
+   * The instances of a namespace that were written after `time` and are no suspects, by
+   * `addressKey`. It visits every instance, but parses only those.
+   */
+  claimsSince(root: string, time: number): ReadonlyMap<string, readonly AddressClaim[]> {
+    const { nodes, suspects } = this.#state;
+    const claims = new Map<string, AddressClaim[]>();
+    for (const service of childrenOf(nodes.get(fullPath(root, SERVICES_ROOT))))
+      for (const node of childrenOf(service)) {
+        if (numberOf(node, 'modifyTime') <= time || suspects.get(node.path) !== undefined) continue;
+        const { owner, createRevision, incarnation } = node.stat;
+        const claimRevision = createRevision > incarnation ? createRevision : incarnation;
+        const key = this.#addressOf(node);
+        if (!claims.has(key)) claims.set(key, []);
+        claims.get(key)!.push({ owner, claimRevision });
+      }
+    return claims;
+  }
+
+  #addressOf(node: NodeRecord): string {
+    const revision = numberOf(node, 'modifyRevision');
+    const known = this.#addresses.get(node);
+    if (known?.revision === revision) return known.key;
+    const key = addressKey(node);
+    this.#addresses.set(node, { revision, key });
+    return key;
+  }
+
+  #memberAt(node: NodeRecord): ServiceMember | undefined {
+    const revision = numberOf(node, 'modifyRevision');
+    let decoded = this.#decoded.get(node);
+    if (decoded?.revision !== revision) {
+      decoded = { revision, ...decodeMember(node) };
+      this.#decoded.set(node, decoded);
+    }
+    return decoded.member && this.#overridden(node.path, decoded.member);
+  }
+
+  #overridden<T extends Pick<Instance, 'state'>>(path: string, instance: T): T {
+    const isDrained = this.#state.overrides.get(path) !== undefined;
+    return isDrained ? { ...instance, state: 'DRAINING' } : instance;
+  }
+}
+
+function decodeMember(node: NodeRecord): { member?: ServiceMember } {
+  const { path, data, stat } = node;
+  const instance = decodeInstance({ path, data, stat });
+  if (instance === undefined) return {};
+  const { state, tags, suspect } = instance;
+  return { member: { path, owner: stat.owner, state, tags, ...(suspect && { suspect }) } };
+}
+
+function* childrenOf(node: NodeRecord | undefined): Iterable<NodeRecord> {
+  const cursor = node?.children?.cursor();
+  for (let child = cursor?.next(); child !== undefined; child = cursor!.next()) yield child;
+}

@@ -1,0 +1,267 @@
+/**
+ * Sessions, the ephemeral nodes they own, and the window of outcomes that makes requests exactly-once.
+ * Invariant: the stored seqs are consecutive and end at lastSeq; rows inside the window are never evicted,
+ * at its bounds new seqs are turned away instead.
+ */
+
+import { Tally } from '../admission/fair-share.js';
+import {
+  type SessionRow,
+  type StoredOutcome,
+  writeSessionHeader,
+  writeStoredOutcome,
+} from '../codec/row.js';
+import { assert } from '../lib/assert.js';
+import { Fifo } from '../lib/collections/queue.js';
+import type { MemberId, Revision, SessionId } from '../model/ids.js';
+import { SESSION_WINDOW_BYTES_MAX, SESSION_WINDOW_SEQS_MAX } from '../model/limits.js';
+import type { Outcome } from '../model/outcome.js';
+import { PlainRow, type RowHasher } from './dirty-tracking.js';
+import type { NodeRecord } from './nodes.js';
+
+interface WindowEntry extends StoredOutcome {
+  readonly bytes: number;
+  hashHigh: number;
+  hashLow: number;
+}
+
+export type SessionFields = Omit<SessionRow, 'table' | 'window'>;
+
+/** What has happened that a session keeps instances for nobody (`keepers.ts`). Its position is written: append only. */
+const KEEPINGS = ['restore', 'loss'] as const;
+export type Keeping = (typeof KEEPINGS)[number];
+
+const HASH_BYTES = 32;
+
+/** What stands for the secret of a keeper: no secret has this hash, and each session another. */
+export function secretOfKeeper(id: SessionId, keeping: Keeping): Uint8Array {
+  const hash = new Uint8Array(HASH_BYTES);
+  hash[0] = KEEPINGS.indexOf(keeping);
+  new DataView(hash.buffer).setFloat64(HASH_BYTES - 8, id);
+  return hash;
+}
+
+function keepingOf({ id, secretHash }: SessionFields): Keeping | undefined {
+  // Nearly all are told apart here.
+  if (secretHash[1] !== 0 || secretHash[2] !== 0) return undefined;
+  return KEEPINGS.find((keeping) => isEqual(secretHash, secretOfKeeper(id, keeping)));
+}
+
+export class SessionRecord extends PlainRow implements SessionFields {
+  readonly id: SessionId;
+  readonly secretHash: Uint8Array;
+  /** As it was asked for last. */
+  timeoutMs: number;
+  graceMs: number;
+  readonly label: string;
+  readonly openedTime: number;
+  readonly rowKey: string;
+  epoch: number;
+  detached: boolean;
+  lastSeq: number;
+  /** Revision of the latest sign of life that went through the log. */
+  lastRevision: Revision;
+  /** Through which it attached last. */
+  member: MemberId;
+  readonly namespace: string;
+  readonly holder: string;
+  identities: readonly string[];
+  readonly ephemerals = new Set<NodeRecord>();
+  /** Set: it only keeps instances on the roll whose servers nobody has heard of. */
+  readonly keeping: Keeping | undefined;
+  readonly #window = new Fifo<WindowEntry>();
+  #windowBytes = 0;
+  /** So many of the first entries are counted in the two sums below. */
+  #hashed = 0;
+  #windowHigh = 0;
+  #windowLow = 0;
+
+  constructor(fields: SessionFields) {
+    super();
+    this.id = fields.id;
+    this.secretHash = fields.secretHash;
+    this.timeoutMs = fields.timeoutMs;
+    this.graceMs = fields.graceMs;
+    this.label = fields.label;
+    this.openedTime = fields.openedTime;
+    this.rowKey = `s${fields.id}`;
+    this.epoch = fields.epoch;
+    this.detached = fields.detached;
+    this.lastSeq = fields.lastSeq;
+    this.lastRevision = fields.lastRevision;
+    this.member = fields.member;
+    this.namespace = fields.namespace;
+    this.holder = fields.holder;
+    this.identities = fields.identities;
+    this.keeping = keepingOf(fields);
+  }
+
+  /** undefined: its window has gaps, or does not end at `lastSeq`. */
+  static load({ window, ...fields }: SessionRow): SessionRecord | undefined {
+    const session = new SessionRecord({ ...fields, secretHash: fields.secretHash.slice() });
+    let expected = session.lastSeq - window.length;
+    for (const stored of window) {
+      if (stored.seq !== ++expected) return undefined;
+      session.#push(stored);
+    }
+    return session;
+  }
+
+  get table(): 'session' {
+    return 'session';
+  }
+
+  get windowCount(): number {
+    return this.#window.length;
+  }
+
+  get windowBytes(): number {
+    return this.#windowBytes;
+  }
+
+  get isFull(): boolean {
+    if (this.windowCount >= SESSION_WINDOW_SEQS_MAX) return true;
+    return this.#windowBytes >= SESSION_WINDOW_BYTES_MAX;
+  }
+
+  /** The stored outcome of a seq at or below lastSeq; undefined when the client said it has it. */
+  stored(seq: number): StoredOutcome | undefined {
+    const position = this.windowCount - 1 - (this.lastSeq - seq);
+    return position < 0 ? undefined : this.#window.at(position);
+  }
+
+  /** Must be the next seq. */
+  store(stored: StoredOutcome): void {
+    assert(stored.seq === this.lastSeq + 1, 'outcome stored out of order');
+    this.#push(stored);
+    this.lastSeq = stored.seq;
+  }
+
+  /** Drops what lies below `ackedSeq`; a lower one than before changes nothing. */
+  trim(ackedSeq: number): void {
+    const drop = Math.min(ackedSeq - 1 - this.lastSeq + this.windowCount, this.windowCount);
+    for (let left = drop; left > 0; left--) this.#dropFirst();
+  }
+
+  asRow(): SessionRow {
+    const { id, secretHash, timeoutMs, graceMs, epoch, detached, lastSeq, lastRevision } = this;
+    const { label, openedTime, member, namespace, holder, identities } = this;
+    const header = { id, secretHash, timeoutMs, graceMs, epoch, detached, lastSeq, lastRevision };
+    const window = [...this.#window];
+    const origin = { label, openedTime, member, namespace, holder, identities };
+    return { table: 'session', ...header, ...origin, window };
+  }
+
+  /** The header's hash plus those of the stored outcomes, each hashed once. */
+  override hashInto(hasher: RowHasher): void {
+    for (; this.#hashed < this.#window.length; this.#hashed++) this.#hashEntry(hasher);
+    hasher.writer.clear();
+    hasher.writer.varint(this.id);
+    writeSessionHeader(this, hasher.writer);
+    hasher.hashBytes(hasher.writer.finish());
+    hasher.high = (hasher.high + this.#windowHigh) >>> 0;
+    hasher.low = (hasher.low + this.#windowLow) >>> 0;
+  }
+
+  #hashEntry(hasher: RowHasher): void {
+    const entry = this.#window.at(this.#hashed)!;
+    hasher.writer.clear();
+    hasher.writer.varint(this.id);
+    writeStoredOutcome(entry, hasher.writer);
+    hasher.hashBytes(hasher.writer.finish());
+    entry.hashHigh = hasher.high;
+    entry.hashLow = hasher.low;
+    this.#windowHigh = (this.#windowHigh + entry.hashHigh) >>> 0;
+    this.#windowLow = (this.#windowLow + entry.hashLow) >>> 0;
+  }
+
+  #push({ seq, bodyHash, revision, outcome }: StoredOutcome): void {
+    const bytes = outcomeBytes(outcome);
+    this.#windowBytes += bytes;
+    this.#window.push({ seq, bodyHash, revision, outcome, bytes, hashHigh: 0, hashLow: 0 });
+  }
+
+  #dropFirst(): void {
+    const entry = this.#window.shift()!;
+    this.#windowBytes -= entry.bytes;
+    this.#windowHigh = (this.#windowHigh - entry.hashHigh) >>> 0;
+    this.#windowLow = (this.#windowLow - entry.hashLow) >>> 0;
+    if (this.#hashed > 0) this.#hashed--;
+  }
+}
+
+export class SessionTable {
+  readonly #byId = new Map<SessionId, SessionRecord>();
+  readonly #bySecret = new Map<string, SessionRecord>();
+  readonly held = new Tally();
+  readonly keepers = new Set<SessionRecord>();
+
+  get size(): number {
+    return this.#byId.size;
+  }
+
+  get(id: SessionId): SessionRecord | undefined {
+    return this.#byId.get(id);
+  }
+
+  withSecret(secretHash: Uint8Array): SessionRecord | undefined {
+    return this.#bySecret.get(secretKey(secretHash));
+  }
+
+  values(): Iterable<SessionRecord> {
+    return this.#byId.values();
+  }
+
+  /** The placeholder session of a suspect that timed out has no client, and is not counted. */
+  countIn(namespace: string): number {
+    let count = 0;
+    for (const session of this.#byId.values())
+      if (session.namespace === namespace && session.keeping !== 'loss') count++;
+    return count;
+  }
+
+  add(session: SessionRecord): void {
+    this.#byId.set(session.id, session);
+    this.#bySecret.set(secretKey(session.secretHash), session);
+    this.held.add(session.holder, 1);
+    if (session.keeping !== undefined) this.keepers.add(session);
+  }
+
+  remove(session: SessionRecord): void {
+    this.#byId.delete(session.id);
+    this.#bySecret.delete(secretKey(session.secretHash));
+    this.held.add(session.holder, -1);
+    this.keepers.delete(session);
+  }
+}
+
+function secretKey(secretHash: Uint8Array): string {
+  return String.fromCharCode(...secretHash);
+}
+
+/** What a stored outcome counts against the window: about what it takes in memory, the same on every member. */
+function outcomeBytes(outcome: Outcome): number {
+  switch (outcome.type) {
+    case 'refused':
+      return 64 + 2 * outcome.detail.length;
+    case 'created':
+      return 256 + 2 * outcome.path.length;
+    case 'registered': {
+      const { who, reason } = outcome.override ?? { who: '', reason: '' };
+      return 256 + 2 * (outcome.path.length + who.length + reason.length);
+    }
+    case 'set':
+      return 256;
+    case 'transacted':
+      return outcome.results.reduce((sum, result) => sum + outcomeBytes(result), 64);
+    default:
+      return 64;
+  }
+}
+
+/** Comparing what an attacker would like to guess: the time it takes says nothing about where it differs. */
+export function isEqual(a: Uint8Array, b: Uint8Array): boolean {
+  let difference = a.length ^ b.length;
+  for (let i = 0; i < a.length; i++) difference |= a[i]! ^ b[i]!;
+  return difference === 0;
+}

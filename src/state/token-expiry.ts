@@ -1,0 +1,45 @@
+/**
+ * Decides which tokens are reported as expiring. Status, doctor, the web UI and the metric all use
+ * this list. The rules are in docs/operations/access-control.md.
+ */
+import { EXPIRY_WARNING_MS, type ExpiringToken, type TokenRule } from '../model/access.js';
+import { namespaceOf } from '../model/namespace.js';
+import { ROOT } from '../model/path.js';
+import type { TreeState } from './tables.js';
+
+const DAY_MS = 86_400_000;
+/** Tokens with at most this TTL are usually made for one job, and are meant to expire. */
+const SHORT_TTL_MS_MAX = DAY_MS;
+/** How long an expired token is still reported: it explains why its clients are rejected. */
+const EXPIRED_REPORT_MS = DAY_MS;
+
+/** The tokens of all namespaces that need a warning at wall time `now`, earliest expiry first. */
+export function findExpiringTokens(
+  { rights, sessions }: Pick<TreeState, 'rights' | 'sessions'>,
+  now: number,
+): ExpiringToken[] {
+  // Sessions are scanned only while a short-lived token is due.
+  let inUse: ReadonlySet<string> | undefined;
+  const isInUse = (identity: string): boolean => {
+    inUse ??= new Set([...sessions.values()].flatMap(({ identities }) => identities));
+    return inUse.has(identity);
+  };
+  const found: ExpiringToken[] = [];
+  for (const { root, name, rule } of rights.tokensWithExpiry) {
+    if (!isDue(rule, now)) continue;
+    const identity = root === ROOT ? `token:${name}` : `token:${namespaceOf(root)}/${name}`;
+    if (isShortLived(rule) && (rule.endsAt <= now || !isInUse(identity))) continue;
+    found.push({ root, identity, endsAt: rule.endsAt });
+  }
+  return found.sort((a, b) => a.endsAt - b.endsAt);
+}
+
+/** Never in the first half of the TTL, so that a token that is rotated in time causes no warning. */
+function isDue({ endsAt, ttlMs = Number.POSITIVE_INFINITY }: TokenRule, now: number): boolean {
+  const leftMs = endsAt - now;
+  return leftMs <= Math.min(EXPIRY_WARNING_MS, ttlMs / 2) && leftMs > -EXPIRED_REPORT_MS;
+}
+
+function isShortLived({ ttlMs }: TokenRule): boolean {
+  return ttlMs !== undefined && ttlMs <= SHORT_TTL_MS_MAX;
+}

@@ -1,0 +1,178 @@
+/** What can be done to instances and sessions, each with its question and the way back. */
+
+import { useSignal } from '@preact/signals';
+import { useEffect } from 'preact/hooks';
+import type { InstanceRow, ServiceRow } from '../model/ui-views.js';
+import { act, apiPath, ask } from './api-client.js';
+import { memberClock, momentToMinute } from './clock.js';
+import { command } from './commands.js';
+import { type Answers, put } from './confirm-dialog.js';
+import { frame } from './feed.js';
+import { isHealthyRow } from './health.js';
+import { counted } from './numbers.js';
+import type { Note } from './toasts.js';
+import { tell } from './toasts.js';
+
+const HOLDS = [
+  ['1h', '1 hour'],
+  ['10m', '10 minutes'],
+  ['8h', '8 hours'],
+  ['24h', '24 hours'],
+  ['', 'Until undrained'],
+] as const;
+
+const LENGTHS_MS: Readonly<Record<string, number>> = {
+  ...{ '10m': 600_000, '1h': 3_600_000, '8h': 28_800_000, '24h': 86_400_000 },
+};
+
+const where = () => frame.value?.cluster ?? '';
+const pathOf = (service: string, id: string, ...more: string[]) =>
+  apiPath(['services', service, 'instances', id, ...more]);
+
+function untilText(choice: string): string {
+  const length = LENGTHS_MS[choice];
+  if (length === undefined) return '';
+  const present = memberClock.peek();
+  return ` until ${momentToMinute(present + length, present)}`;
+}
+
+/** Callers must have somebody left: that is worked out here, and said before the click. */
+export function askDrain(service: ServiceRow, instances: readonly InstanceRow[]): void {
+  const ids = instances.map(({ id }) => id);
+  const [first = ''] = ids;
+  const left = service.up - instances.filter(isHealthyRow).length;
+  const names = ids.map((id) => `${service.name}/${id}`);
+  const what = ids.length === 1 ? names[0]! : `${ids.length} instances of ${service.name}`;
+  const isLast = left <= 0;
+  put({
+    title: isLast ? `Nobody would serve ${service.name}` : `Drain ${what} in ${where()}?`,
+    body: isLast ? (
+      <p>
+        {ids.length === 1 ? `${first} is` : 'These are'} the last of {service.name} in {where()}{' '}
+        that {ids.length === 1 ? 'is' : 'are'} UP. Callers would find nobody.
+      </p>
+    ) : (
+      <>
+        <p>
+          Callers send {ids.length === 1 ? 'it' : 'them'} nothing new within a second.{' '}
+          {ids.length === 1 ? 'It keeps' : 'They keep'} running.{' '}
+          <b>
+            {counted(left, 'instance')} of {service.name} {left === 1 ? 'stays' : 'stay'} UP.
+          </b>
+        </p>
+        {ids.length > 1 && <p class="names">{ids.join(', ')}</p>}
+      </>
+    ),
+    choice: { label: 'For', options: HOLDS },
+    needsReason: () => true,
+    ...(isLast ? { typed: service.name, isDangerous: true } : {}),
+    command: ({ reason, choice }) =>
+      command(['drain', ...names], { for: choice, reason: reason || 'REASON' }),
+    button: isLast ? 'Drain the last one' : `Drain ${ids.length === 1 ? first : ids.length}`,
+    act: (answers) => drain(service.name, ids, answers),
+  });
+}
+
+const aboutOf = (service: string, ids: readonly string[]) => `${service}/${ids.join(' ')}`;
+
+async function drain(service: string, ids: readonly string[], answers: Answers): Promise<Note> {
+  const { reason, choice } = answers;
+  for (const id of ids) {
+    const body = { action: 'drain', reason, ...(choice === '' ? {} : { for: choice }) };
+    await act('PUT', pathOf(service, id, 'override'), body);
+  }
+  const what = ids.length === 1 ? `${service}/${ids[0]}` : `${ids.length} instances of ${service}`;
+  return {
+    text: `${what} ${ids.length === 1 ? 'is' : 'are'} drained${untilText(choice)}.`,
+    about: aboutOf(service, ids),
+    way: { text: 'Undo', go: () => void undrain(service, ids) },
+  };
+}
+
+/** Gives back what was taken, so nothing is asked before. */
+export async function undrain(service: string, ids: readonly string[]): Promise<void> {
+  try {
+    for (const id of ids) await act('DELETE', pathOf(service, id, 'override'));
+    const what = ids.length === 1 ? `${service}/${ids[0]}` : `${ids.length} instances`;
+    const text = `${what} ${ids.length === 1 ? 'shows its' : 'show their'} own state again.`;
+    tell({ text, about: aboutOf(service, ids) });
+  } catch (error) {
+    tell({ text: `Not undrained: ${(error as Error).message}`, isTrouble: true });
+  }
+}
+
+export function askTakeOff({ name }: ServiceRow, { id }: InstanceRow): void {
+  put({
+    title: `Take ${name}/${id} off the roll in ${where()}?`,
+    body: <p>It still runs, and registers again at once unless you keep it away.</p>,
+    choice: {
+      label: 'Keep it away for',
+      options: [['', 'not at all'], ...HOLDS.filter(([value]) => value !== '')],
+    },
+    needsReason: ({ choice }) => choice !== '',
+    command: ({ reason, choice }) =>
+      command(['deregister', `${name}/${id}`], { for: choice, reason }),
+    button: `Take off ${id}`,
+    isDangerous: true,
+    act: async ({ reason, choice }) => {
+      if (choice === '') {
+        await act('DELETE', apiPath(['services', name, 'instances', id], { reason }));
+        return { text: `${name}/${id} is off the roll.` };
+      }
+      await act('PUT', pathOf(name, id, 'override'), { action: 'deregister', for: choice, reason });
+      return {
+        text: `${name}/${id} is off the roll, and kept away${untilText(choice)}.`,
+        way: { text: 'Let it back', go: () => void undrain(name, [id]) },
+      };
+    },
+  });
+}
+
+const NAMED_MAX = 10;
+
+/** Instances by their names, locks and other nodes by their paths. */
+function Held({ id }: { readonly id: number }) {
+  const paths = useSignal<readonly string[]>([]);
+  useEffect(() => {
+    void ask(apiPath(['sessions', String(id)]))
+      .then((answer) => answer.json())
+      .then(
+        (found) => {
+          paths.value = found.paths;
+        },
+        // The number of them stands above.
+        () => {},
+      );
+  }, [id]);
+  const names = paths.value.map((path) => path.replace(/^\/services\//, ''));
+  const more = names.length > NAMED_MAX ? ', …' : '';
+  return <p class="names">{names.slice(0, NAMED_MAX).join(', ') + more}</p>;
+}
+
+export function askEndSession(session: {
+  readonly id: number;
+  readonly label: string;
+  readonly nodes: number;
+}): void {
+  const id = `0x${session.id.toString(16)}`;
+  put({
+    title: `End the session of ${session.label || id} in ${where()}?`,
+    body: (
+      <>
+        <p>
+          It holds {counted(session.nodes, 'node')}, which {session.nodes === 1 ? 'goes' : 'go'}{' '}
+          now. Its client may open another session.
+        </p>
+        <Held id={session.id} />
+      </>
+    ),
+    needsReason: () => true,
+    command: ({ reason }) => command(['sessions', 'revoke', id], { reason: reason || 'REASON' }),
+    button: 'End session',
+    isDangerous: true,
+    act: async ({ reason }) => {
+      await act('DELETE', apiPath(['sessions', String(session.id)], { reason }));
+      return { text: `The session of ${session.label || id} has ended.` };
+    },
+  });
+}

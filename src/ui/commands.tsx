@@ -1,0 +1,24 @@
+/** The same act as a command: learnt by day, pasted at night. */
+import { quoted } from '../lib/shell-quote.js';
+import { CopyButton } from './copy.js';
+import { place } from './router.js';
+
+/** Options without a value are left out. */
+export function command(
+  words: readonly string[],
+  options: Readonly<Record<string, string>> = {},
+): string {
+  const { namespace = '' } = place.peek().query;
+  const said = Object.entries({ ...options, namespace }).filter(([, value]) => value !== '');
+  const flags = said.flatMap(([name, value]) => [`--${name}`, quoted(value)]);
+  return ['rollcall', ...words.map(quoted), ...flags].join(' ');
+}
+
+export function Command({ text }: { readonly text: string }) {
+  return (
+    <div class="command">
+      <code>{text}</code>
+      <CopyButton text={text} what="the command" />
+    </div>
+  );
+}

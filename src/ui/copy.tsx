@@ -1,0 +1,52 @@
+/** Copies text, also where the page came without TLS: browsers keep the clipboard's own interface for secure pages. */
+import { useSignal } from '@preact/signals';
+import { useRef } from 'preact/hooks';
+import { Sign } from './status-icons.js';
+
+const SAID_MS = 1_500;
+
+interface Copying {
+  readonly text: string | (() => string);
+  /** For whoever hears the page: "the address of host1". */
+  readonly what: string;
+  readonly label?: string;
+}
+
+export function CopyButton({ text, what, label = 'Copy' }: Copying) {
+  const isCopied = useSignal(false);
+  const button = useRef<HTMLButtonElement>(null);
+  const copy = async () => {
+    await copyText(typeof text === 'string' ? text : text(), button.current!);
+    isCopied.value = true;
+    setTimeout(() => {
+      isCopied.value = false;
+    }, SAID_MS);
+  };
+  return (
+    <button type="button" class="quiet copy" ref={button} onClick={copy}>
+      <Sign name={isCopied.value ? 'well' : 'copy'} />
+      <span aria-live="polite">{isCopied.value ? 'Copied' : label}</span>
+      <span class="aloud"> {what}</span>
+    </button>
+  );
+}
+
+async function copyText(text: string, beside: HTMLElement): Promise<void> {
+  if (navigator.clipboard !== undefined) {
+    await navigator.clipboard.writeText(text).catch(() => copyBySelection(text, beside));
+    return;
+  }
+  copyBySelection(text, beside);
+}
+
+/** Beside the button: while a question is open, nothing outside it can be selected. */
+function copyBySelection(text: string, beside: HTMLElement): void {
+  const field = document.createElement('textarea');
+  field.value = text;
+  field.className = 'aloud';
+  beside.after(field);
+  field.select();
+  document.execCommand('copy');
+  field.remove();
+  beside.focus();
+}

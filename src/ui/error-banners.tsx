@@ -1,0 +1,170 @@
+/** What stands in the way of all pages: said once, above them, with what to do. What was seen stays below, marked as old. */
+import { signal } from '@preact/signals';
+import type { ComponentChildren } from 'preact';
+import type { Refusal } from './api-client.js';
+import { clock, memberClock, span } from './clock.js';
+import { Command } from './commands.js';
+import { frame, heardLast, isLive, refusal, retryAt, tryNow } from './feed.js';
+import { recall, remember } from './local-storage.js';
+import { place } from './router.js';
+import { Sign } from './status-icons.js';
+import { Moment } from './times.js';
+
+export function Troubles() {
+  const seen = frame.value;
+  if (refusal.value !== undefined) return <Refused refusal={refusal.value} />;
+  if (seen === undefined) return heardLast.value === 0 ? <NobodyThere /> : null;
+  if (!isLive.value) return <NotLive />;
+  if (seen.leaderlessSince > 0) return <NoLeader since={seen.leaderlessSince} />;
+  return seen.isOpen ? <Open /> : null;
+}
+
+interface Saying {
+  readonly kind: 'broken' | 'risk' | 'note';
+  readonly children: ComponentChildren;
+}
+
+function Banner({ kind, children }: Saying) {
+  return (
+    <aside class={`banner ${kind}`}>
+      <Sign name={kind} />
+      <div role={kind === 'note' ? undefined : 'alert'}>{children}</div>
+    </aside>
+  );
+}
+
+/** The same place at the other members: it stands after "#", so a link is all it takes. */
+function Elsewhere() {
+  const others = frame.value?.others ?? [];
+  // Read, so that the links follow.
+  place.value;
+  if (others.length === 0) return null;
+  return (
+    <p>
+      The same page at{' '}
+      {others.map(({ name, url }, i) => (
+        <span key={name}>
+          {i > 0 && ' · '}
+          <a href={`${url}${location.hash}`}>{name}</a>
+        </span>
+      ))}
+    </p>
+  );
+}
+
+function Retry() {
+  const left = Math.ceil((retryAt.value - clock.value) / 1_000);
+  return (
+    <>
+      {left > 0 ? `Next try in ${left} s. ` : 'Trying … '}
+      <button type="button" onClick={tryNow}>
+        Try now
+      </button>
+    </>
+  );
+}
+
+function NobodyThere() {
+  if (retryAt.value === 0) return null;
+  return (
+    <Banner kind="broken">
+      <p>
+        <b>The member that showed this page does not answer.</b> <Retry />
+      </p>
+    </Banner>
+  );
+}
+
+function NotLive() {
+  const since = heardLast.value;
+  return (
+    <Banner kind="broken">
+      <p>
+        <b>
+          Not live since <Moment at={since} key={since} /> ({span(memberClock.value - since)}).
+        </b>{' '}
+        {frame.value!.member} does not answer. What you see below is what it said last. <Retry />
+      </p>
+      <Elsewhere />
+    </Banner>
+  );
+}
+
+function NoLeader({ since }: { readonly since: number }) {
+  const { member } = frame.value!;
+  return (
+    <Banner kind="broken">
+      <p>
+        <b>
+          {member} has no leader since <Moment at={since} key={since} /> (
+          {span(memberClock.value - since)}).
+        </b>{' '}
+        Nothing can be changed, and this list may be old. Callers go on with the lists they have.
+        Next: <code>systemctl status rollcall</code> on the members that do not answer.
+      </p>
+      <Elsewhere />
+    </Banner>
+  );
+}
+
+const REFUSALS: Readonly<Record<string, string>> = {
+  DENIED: 'You may not see this from here.',
+  NO_NODE: 'There is nothing here.',
+};
+
+/** Who is to sign in is asked to below. */
+function Refused({ refusal }: { readonly refusal: Refusal }) {
+  const { code, message } = refusal;
+  if (code === 'UNAUTHENTICATED') return null;
+  return (
+    <Banner kind="risk">
+      <p>
+        <b>{REFUSALS[code] ?? 'The member cannot tell it now.'}</b> {withCode(sentence(message))}
+      </p>
+    </Banner>
+  );
+}
+
+/** Members write commands between backticks. */
+function withCode(text: string): ComponentChildren {
+  return text.split('`').map((part, i) => (i % 2 === 0 ? part : <code key={part}>{part}</code>));
+}
+
+function sentence(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1).replace(/[^.?!]$/, '$&.');
+}
+
+const isNoted = signal(recall('open') === 'noted');
+
+function Open() {
+  if (isNoted.value) return null;
+  const { may } = frame.value!;
+  return (
+    <Banner kind="note">
+      <p>
+        This cluster is open: programs that reach it may change everything.
+        {!may.write &&
+          ' From here you can only look. On the member’s own machine the page does more.'}
+      </p>
+      <details class="closing">
+        <summary>How to close it, or let some only look</summary>
+        <p>Be its admin first. This prints a token, to be kept in ROLLCALL_TOKEN:</p>
+        <Command text="rollcall access token create ann --role admin" />
+        <p>From then on whoever has no role is refused:</p>
+        <Command text="rollcall access mode enforce" />
+        <p>Who is only to look, as a support team, signs in here with a token of this kind:</p>
+        <Command text="rollcall access token create support --role caller" />
+      </details>
+      <button
+        type="button"
+        class="quiet"
+        onClick={() => {
+          isNoted.value = true;
+          remember('open', 'noted');
+        }}
+      >
+        Understood
+      </button>
+    </Banner>
+  );
+}

@@ -1,0 +1,60 @@
+/** What has happened: to instances, members and values, and what people did, with who and why. */
+
+import { Happenings } from './event-list.js';
+import { see } from './feed.js';
+import { Filter, Pick } from './filter.js';
+import { Loading } from './overview.js';
+import { hrefOf, place } from './router.js';
+import { Sign } from './status-icons.js';
+import { Moment } from './times.js';
+
+const KINDS = [
+  ['', 'everything'],
+  ['people', 'what people did'],
+  ['instances', 'instances'],
+  ['members', 'members'],
+] as const;
+
+export function EventsPage() {
+  const { kind = '', find = '', before = '' } = place.value.query;
+  const { view } = see('events', { kind, find, before });
+  if (view === undefined) return <Loading />;
+  const { happenings, silent, since, hasMore, unseen } = view;
+  return (
+    <>
+      <div class="head">
+        <h1>Events</h1>
+        <p class="faint">
+          of instances and members since <Moment at={since} key={since} />
+        </p>
+      </div>
+      <div class="filters">
+        <Filter label="Find by name, host or person" />
+        <Pick label="Show" name="kind" options={KINDS} />
+      </div>
+      {silent.length > 0 && (
+        <p class="refused">
+          <Sign name="risk" />
+          {silent.join(', ')} did not answer: something may be missing here.
+        </p>
+      )}
+      {unseen !== '' && <p class="faint">{unseen}</p>}
+      {happenings.length === 0 ? (
+        <p class="empty">
+          <b>{find === '' ? 'Nothing has happened.' : `Nothing matches “${find}”.`}</b>{' '}
+          {(find !== '' || kind !== '') && <a href={hrefOf('events')}>Show everything</a>}
+        </p>
+      ) : (
+        <Happenings list={happenings} subject={`${kind} ${find} ${before}`} />
+      )}
+      <p class="pages">
+        {before !== '' && <a href={hrefOf('events', [], { kind, find })}>The latest</a>}
+        {hasMore && (
+          <a href={hrefOf('events', [], { kind, find, before: String(happenings.at(-1)!.time) })}>
+            Earlier
+          </a>
+        )}
+      </p>
+    </>
+  );
+}

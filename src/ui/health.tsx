@@ -1,0 +1,116 @@
+/** How well something is, in one sign and a few words. A sum is never better than its parts. */
+import { isHealthy } from '../model/instance.js';
+import type { Calls, Counts, InstanceRow, ServiceRow } from '../model/ui-views.js';
+import { counted, latency, rate, share, whole } from './numbers.js';
+import { Sign, type SignName } from './status-icons.js';
+
+const LEVELS = { healthy: 'well', degraded: 'risk', down: 'broken' } as const;
+
+/** The sign and the CSS class for the health that the member evaluated. An idle service gets no tick. */
+export function levelOf({ health, reason }: ServiceRow): SignName {
+  return reason === 'idle' ? 'note' : LEVELS[health];
+}
+
+export function isHealthyRow({ state, isSuspect }: InstanceRow): boolean {
+  return isHealthy(isSuspect ? { state, suspect: true } : { state });
+}
+
+/** "9 of 12 UP: fewer instances are UP than expected" */
+export function healthText(row: ServiceRow): string {
+  return row.reasonText === '' ? countsText(row) : `${countsText(row)}: ${row.reasonText}`;
+}
+
+/** "9 of 12 UP, 1 DRAINING" */
+function countsText(row: ServiceRow): string {
+  const { up, expected, starting, draining, down, suspect, lost } = row;
+  const first = expected > 0 ? `${whole(up)} of ${whole(expected)} UP` : `${whole(up)} UP`;
+  const rest = [
+    [starting, 'STARTING'],
+    [draining, 'DRAINING'],
+    [down, 'DOWN'],
+    [suspect, 'SUSPECT'],
+    [lost, 'LOST'],
+  ] as const;
+  const others = rest
+    .filter(([count]) => count > 0)
+    .map(([count, word]) => `${whole(count)} ${word}`);
+  return [first, ...others].join(', ');
+}
+
+/** Of all requests: less than this is no colour's business. */
+export const NOTABLE_SHARE = 0.01;
+
+const STATES: readonly (readonly [keyof Counts, string, SignName])[] = [
+  ['up', 'UP', 'up'],
+  ['starting', 'STARTING', 'starting'],
+  ['draining', 'DRAINING', 'draining'],
+  ['down', 'DOWN', 'down'],
+  ['suspect', 'SUSPECT', 'suspect'],
+  ['missing', 'missing', 'gone'],
+];
+
+/** Those that count now: a row of zeros hides the one that is none. */
+export function countsOf(
+  counts: Counts,
+): readonly (readonly [keyof Counts, number, string, SignName])[] {
+  return STATES.map(([key, word, sign]) => [key, counts[key], word, sign] as const).filter(
+    ([key, count]) => count > 0 || key === 'up',
+  );
+}
+
+interface Telling {
+  readonly calls: Calls | undefined;
+  /** Members that did not say what callers told them. */
+  readonly silent: readonly string[];
+}
+
+export function CallNumbers({ calls, silent }: Telling) {
+  const missing = silent.length > 0 && (
+    <p class="refused">
+      <Sign name="risk" />
+      {silent.join(' and ')} {silent.length === 1 ? 'does' : 'do'} not answer. What callers told{' '}
+      {silent.length === 1 ? 'it' : 'them'} is missing here.
+    </p>
+  );
+  if (calls === undefined) {
+    if (missing) return missing;
+    return (
+      <p class="faint">
+        No caller reports how its calls go. Those that use <code>run</code> of the SDK do by
+        themselves.
+      </p>
+    );
+  }
+  const { perSecond, failures, failedShare, medianMs, p99Ms, maxMs, callers } = calls;
+  const isFailing = failedShare >= NOTABLE_SHARE;
+  return (
+    <>
+      <dl class="numbers">
+        <Figure name="a second" value={rate(perSecond)} />
+        <Figure name={`failed (${share(failedShare)})`} value={whole(failures)} isBad={isFailing} />
+        <Figure name="median" value={latency(medianMs)} />
+        <Figure name="99 % within" value={latency(p99Ms)} />
+        <Figure name="slowest" value={latency(maxMs)} />
+      </dl>
+      <p class="faint">
+        In the last minute, as {counted(callers, 'caller')} {callers === 1 ? 'tells' : 'tell'}
+      </p>
+      {missing}
+    </>
+  );
+}
+
+interface Measure {
+  readonly name: string;
+  readonly value: string;
+  readonly isBad?: boolean;
+}
+
+export function Figure({ name, value, isBad = false }: Measure) {
+  return (
+    <div class={isBad ? 'bad' : ''}>
+      <dt>{name}</dt>
+      <dd>{value}</dd>
+    </div>
+  );
+}

@@ -1,0 +1,57 @@
+/** Where somebody shows who he is. What he wanted to see opens afterwards: the address has not changed. */
+import { useSignal } from '@preact/signals';
+import { ask } from './api-client.js';
+import { Command } from './commands.js';
+import { frame, refusal, tryNow } from './feed.js';
+import { storeSessionKey } from './session-keys.js';
+
+export function SignIn() {
+  const token = useSignal('');
+  const said = useSignal('');
+  const submit = async (event: SubmitEvent) => {
+    event.preventDefault();
+    said.value = '';
+    try {
+      const response = await ask('session', {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body: JSON.stringify({ token: token.value.trim() }),
+      });
+      storeSessionKey((await response.json()).key);
+      refusal.value = undefined;
+      tryNow();
+    } catch (error) {
+      said.value = (error as Error).message;
+    }
+  };
+  return (
+    <form class="card sign-in" onSubmit={submit}>
+      <h1>Sign in{frame.value && ` to ${frame.value.cluster}`}</h1>
+      <label>
+        Token
+        <input
+          type="password"
+          autocomplete="current-password"
+          placeholder="rct_…"
+          required
+          value={token}
+          onInput={({ currentTarget }) => {
+            token.value = currentTarget.value;
+          }}
+        />
+      </label>
+      {said.value !== '' && (
+        <p class="refused" role="alert">
+          {said}
+        </p>
+      )}
+      <button type="submit" class="main">
+        Sign in
+      </button>
+      <p class="faint">An admin makes a token with</p>
+      <Command text="rollcall access token create ann --role operator" />
+      <p class="faint">Somebody who runs the command line needs none:</p>
+      <Command text="rollcall ui" />
+    </form>
+  );
+}

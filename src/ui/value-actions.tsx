@@ -1,0 +1,189 @@
+/** What can be done to a value: each time with the difference that it makes, and only over the version that was seen. */
+import type { ValuesView, ValueVersion } from '../model/ui-views.js';
+import { apiPath, ask } from './api-client.js';
+import { command } from './commands.js';
+import { type Answers, put } from './confirm-dialog.js';
+import { Difference } from './difference.js';
+import { frame } from './feed.js';
+import { counted, size } from './numbers.js';
+import { go, hrefOf } from './router.js';
+import { textOf } from './value-text.js';
+
+export type Value = NonNullable<ValuesView['value']>;
+
+export const namesOf = (path: string): string[] => path.split('/').filter((name) => name !== '');
+const where = () => frame.value?.cluster ?? '';
+
+export const valuePath = (path: string, query: Record<string, string> = {}) =>
+  apiPath(['values', ...namesOf(path)], query);
+
+/** As it is, or as a revision wrote it. */
+export async function bytesOf(path: string, revision?: number): Promise<ArrayBuffer> {
+  const query = revision === undefined ? {} : { at: String(revision) };
+  return (await ask(valuePath(path, query))).arrayBuffer();
+}
+
+export function saveFile(contents: Blob, name: string): void {
+  const link = document.createElement('a');
+  link.href = URL.createObjectURL(contents);
+  link.download = name;
+  link.click();
+  URL.revokeObjectURL(link.href);
+}
+
+export interface Written {
+  readonly version: number;
+  readonly revision: number;
+}
+
+/** Over the version of that revision only; undefined: only where nothing is. */
+export async function write(
+  path: string,
+  body: BodyInit,
+  { revision, reason }: { readonly revision: number | undefined; readonly reason: string },
+): Promise<Written> {
+  const isNew = revision === undefined;
+  const answer = await ask(valuePath(path, { reason, parents: isNew ? 'true' : '' }), {
+    method: 'PUT',
+    headers: {
+      'content-type': 'application/octet-stream',
+      ...(isNew ? { 'if-none-match': '*' } : { 'if-match': `"${revision}"` }),
+    },
+    body,
+  });
+  return answer.json();
+}
+
+/** What is too long for a line stands in a file. */
+const inCommand = (text: string): string =>
+  text.length > 120 || text.includes('\n') ? '@FILE' : text;
+
+export interface Saving {
+  readonly path: string;
+  readonly text: string;
+  /** What it is compared with, and written over. */
+  readonly over:
+    | { readonly text: string; readonly revision: number; readonly version: number }
+    | undefined;
+  readonly saved: () => void;
+}
+
+export function askSave({ path, text, over, saved }: Saving): void {
+  const next = over === undefined ? 0 : over.version + 1;
+  put({
+    title:
+      over === undefined ? `Create ${path} in ${where()}?` : `Save version ${next} of ${path}?`,
+    body: <Difference before={over?.text ?? ''} after={text} />,
+    isWide: true,
+    command: ({ reason }) =>
+      over === undefined
+        ? command(['tree', 'create', path, inCommand(text), '--parents'], { reason })
+        : command(['tree', 'set', path, inCommand(text)], {
+            ...{ 'if-version': String(over.version), reason },
+          }),
+    button: over === undefined ? 'Create' : `Save version ${next}`,
+    act: async ({ reason }) => {
+      const { version } = await write(path, text, { revision: over?.revision, reason });
+      saved();
+      return {
+        text: over === undefined ? `${path} is there.` : `Version ${version} of ${path} is saved.`,
+      };
+    },
+  });
+}
+
+/** What is no text is told by its size. */
+export function Replacing({ before, after }: Record<'before' | 'after', ArrayBuffer>) {
+  const [old, fresh] = [textOf(before), textOf(after)];
+  if (old !== undefined && fresh !== undefined) return <Difference before={old} after={fresh} />;
+  return (
+    <p>
+      {size(after.byteLength)} take the place of {size(before.byteLength)}.
+    </p>
+  );
+}
+
+export async function askRestore(path: string, now: Value, past: ValueVersion): Promise<void> {
+  const [old, present] = await Promise.all([bytesOf(path, past.revision), bytesOf(path)]);
+  put({
+    title: `Write version ${past.version} of ${path} again, as version ${now.version + 1}?`,
+    body: <Replacing before={present} after={old} />,
+    isWide: true,
+    command: ({ reason }) => command(['tree', 'restore', path, String(past.revision)], { reason }),
+    button: `Restore version ${past.version}`,
+    act: async ({ reason }) => {
+      const { version } = await write(path, old, { revision: now.revision, reason });
+      return {
+        text: `${path} is as it was in version ${past.version}. That is version ${version}.`,
+      };
+    },
+  });
+}
+
+export function askReplace(path: string, now: Value, file: File): void {
+  put({
+    title: `Write ${file.name} over ${path}?`,
+    body: (
+      <p>
+        {size(file.size)} take the place of {size(now.bytes)}, byte for byte.
+      </p>
+    ),
+    command: ({ reason }) =>
+      command(['tree', 'set', path, `@${file.name}`], {
+        'if-version': String(now.version),
+        reason,
+      }),
+    button: `Save version ${now.version + 1}`,
+    act: async ({ reason }) => {
+      const { version } = await write(path, file, { revision: now.revision, reason });
+      return { text: `Version ${version} of ${path} is saved.` };
+    },
+  });
+}
+
+export function askDelete({ path, value, children, hasMore }: ValuesView): void {
+  const name = namesOf(path).at(-1)!;
+  const isTree = children.length > 0;
+  const count = `${children.length}${hasMore ? ' or more' : ''}`;
+  put({
+    title: `Delete ${path}${isTree ? ' and everything below it' : ''} in ${where()}?`,
+    body: (
+      <>
+        {isTree && (
+          <p>
+            {count} {children.length === 1 ? 'value stands' : 'values stand'} right below it, and
+            more may below those:{' '}
+            {children
+              .slice(0, 10)
+              .map((child) => namesOf(child.path).at(-1))
+              .join(', ')}
+            {children.length > 10 && ' …'}
+          </p>
+        )}
+        <p>It can be restored for as long as its history is kept.</p>
+      </>
+    ),
+    ...(isTree ? { typed: name } : {}),
+    isDangerous: true,
+    command: ({ reason }) => command(['tree', 'rm', ...(isTree ? ['-r'] : []), path], { reason }),
+    button: isTree ? `Delete ${name} and all below` : `Delete ${name}`,
+    act: (answers) => remove(path, { isTree, revision: value?.revision }, answers),
+  });
+}
+
+async function remove(
+  path: string,
+  { isTree, revision }: { readonly isTree: boolean; readonly revision: number | undefined },
+  { reason }: Answers,
+) {
+  const answer = await ask(valuePath(path, { reason, recursive: isTree ? 'true' : '' }), {
+    method: 'DELETE',
+    headers: isTree || revision === undefined ? {} : { 'if-match': `"${revision}"` },
+  });
+  const { nodes } = await answer.json();
+  go(hrefOf('values', namesOf(path).slice(0, -1)));
+  return {
+    text: `${counted(Number(nodes), 'value')} deleted: ${path}.`,
+    way: { text: 'See what was there', go: () => go(hrefOf('values', namesOf(path))) },
+  };
+}

@@ -1,0 +1,38 @@
+/** Goal: whoever asks in the name of a session always hears, also when another one speaks for it by now. */
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { faultsTo } from '../../../src/api/fault-isolation.js';
+import { Conversation } from '../../../src/api/local-client.js';
+import { systemTime } from '../../../src/lib/time/system-clock.js';
+import { Harness, SILENT } from '../../support/protocols/grpc/harness.js';
+
+let harness: Harness;
+beforeAll(async () => {
+  harness = await Harness.start();
+});
+afterAll(() => harness.stop());
+
+const secretHash = new Uint8Array(32).fill(7);
+
+async function speaking(isShared = false): Promise<Conversation> {
+  const { service } = harness.member;
+  const context = { service, fault: faultsTo(SILENT), ports: systemTime };
+  const talk = new Conversation(context, { identities: ['ip:127.0.0.1'] }, 0);
+  onTestFinished(() => talk.close());
+  const terms = { timeoutMsWanted: 10_000, graceMs: 0, label: '' };
+  if (isShared) await talk.ask({ type: 'shareSession', secretHash });
+  else await talk.ask({ type: 'openSession', secretHash, ...terms });
+  return talk;
+}
+
+test.each([
+  ['taken over', false],
+  ['shared', true],
+])('a sign of life for a session that another has %s is refused at once', async (_, isShared) => {
+  const first = await speaking();
+  await first.touch();
+  const second = await speaking(isShared);
+  await second.touch();
+  const begunMs = performance.now();
+  await expect(first.touch()).rejects.toMatchObject({ code: 'SESSION_EXPIRED' });
+  expect(performance.now() - begunMs).toBeLessThan(1_000);
+});

@@ -1,0 +1,106 @@
+/** What is said of an address where no member serves clients: who does listen there, not a guess. */
+import { once } from 'node:events';
+import { createServer as createHttp } from 'node:http';
+import { createServer as createHttp2 } from 'node:http2';
+import { type AddressInfo, createServer as createTcp, type Server } from 'node:net';
+import { createServer as createTls } from 'node:tls';
+import { expect, onTestFinished, test } from 'vitest';
+import { FIND_MEMBERS } from '../../../../src/cli/errors.js';
+import { findListener, nobodyAnswers } from '../../../../src/cli/hints/connection-failure.js';
+import { connect } from '../../../../src/client/index.js';
+import { startTestCluster } from '../../../../src/testing/index.js';
+import { createAuthority } from '../../../support/certificates.js';
+import { mentioning } from '../../../support/errors.js';
+
+async function listen(server: Server): Promise<string> {
+  server.listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  onTestFinished(() => void server.close());
+  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+/** gRPC without the service that is asked for, as a member's port for members is. */
+function strangeGrpc(): Server {
+  const server = createHttp2();
+  server.on('stream', (stream) => {
+    const trailersOnly = {
+      ':status': 200,
+      'content-type': 'application/grpc',
+      'grpc-status': '12',
+    };
+    stream.respond(trailersOnly, { endStream: true });
+  });
+  return server as unknown as Server;
+}
+
+function ofTls(): Server {
+  const { key, certificate: cert } = createAuthority('the authority').issue('member.test');
+  const server = createTls({ key, cert });
+  server.on('tlsClientError', () => undefined);
+  return server;
+}
+
+const metrics = createHttp((_, response) => response.end('# HELP rollcall_term The term.\n'));
+const STRANGERS: readonly (readonly [string, () => Server])[] = [
+  ['a port for members', strangeGrpc],
+  ['a port for metrics', () => metrics],
+  ['an HTTP server', () => createHttp((_, response) => response.end('hi'))],
+  ['a TLS server', ofTls],
+  ['one that hangs up', () => createTcp((socket) => void socket.destroy())],
+];
+
+test.each(STRANGERS)('names %s', async (_what, create) => {
+  const endpoint = await listen(create());
+  const found = await findListener(endpoint);
+  expect(found?.isStranger).toBe(true);
+  expect(found?.why).toMatchSnapshot();
+});
+
+test('names one that hangs, which may be a member', async () => {
+  const endpoint = await listen(createTcp(() => undefined));
+  const found = await findListener(endpoint);
+  expect(found?.isStranger).toBe(false);
+  expect(found?.why).toMatchInlineSnapshot(
+    `"it accepts connections but does not answer: a member that hangs or is overloaded, or another program"`,
+  );
+  expect((await nobodyAnswers([endpoint]))!.remedy).toBe(FIND_MEMBERS);
+});
+
+test('names a port for ZooKeeper, and says nothing of one where a member serves clients', async () => {
+  await using cluster = await startTestCluster({ members: 1, zookeeper: true });
+  const found = await findListener(cluster.zookeeper);
+  expect(found?.why).toContain('ZooKeeper');
+  expect(await findListener(cluster.endpoints[0]!)).toBeUndefined();
+  expect(await nobodyAnswers(['127.0.0.1:1', cluster.endpoints[0]!])).toBeUndefined();
+});
+
+test('tells several addresses apart, and what to do', async () => {
+  const stranger = await listen(strangeGrpc());
+  const exit = (await nobodyAnswers(['127.0.0.1:1', stranger, 'nobody.invalid:1']))!;
+  const lines = exit.message.split('\n');
+  expect(lines[0]).toContain(`127.0.0.1:1, ${stranger}, nobody.invalid:1`);
+  expect(lines[1]).toMatchInlineSnapshot(`"  127.0.0.1:1: nothing listens there"`);
+  // The resolver's answer depends on the machine; either way it is not a refused connection.
+  expect(lines[3]).toMatch(/^ {2}nobody\.invalid:1: .*host name/);
+  expect(exit.code).toBe(3);
+  expect(exit.remedy).toMatchInlineSnapshot(
+    `"name the client addresses (port 8655) of the members with --endpoints or ROLLCALL_ENDPOINTS"`,
+  );
+});
+
+test('a client goes on to a member when its first endpoint is a port for members', async () => {
+  await using cluster = await startTestCluster({ members: 1 });
+  const stranger = await listen(strangeGrpc());
+  for (let i = 0; i < 4; i++) {
+    await using client = connect([stranger, cluster.endpoints[0]!], { learnMembers: false });
+    expect(await client.members()).toHaveLength(1);
+    expect(await client.get('/')).toBeDefined();
+  }
+  await using lost = connect(stranger, { failFast: true });
+  const failure = {
+    code: 'UNAVAILABLE',
+    message: mentioning('8655'),
+  };
+  await expect(lost.get('/')).rejects.toMatchObject(failure);
+  await expect(lost.members()).rejects.toMatchObject(failure);
+});

@@ -1,0 +1,29 @@
+/** Goal: a server is not taken for sick because whoever asks it stood still. Method: a thread that answers meanwhile. */
+import { Worker } from 'node:worker_threads';
+import { expect, onTestFinished, test } from 'vitest';
+import { keepAsking } from '../../../src/lifecycle/check-loop.js';
+
+const ANSWERS_AT_ONCE =
+  "const { parentPort } = require('node:worker_threads'); parentPort.on('message', (it) => parentPort.postMessage(it));";
+
+test('an answer that came while the process stood still is no late one', async () => {
+  const server = new Worker(ANSWERS_AT_ONCE, { eval: true });
+  onTestFinished(async () => void (await server.terminate()));
+  const ask = () =>
+    new Promise<string>((resolve) => {
+      server.once('message', resolve);
+      server.postMessage('well');
+      // Behind the sockets and in front of the timers, as a busy process mostly is.
+      setImmediate(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_000));
+    });
+  const over = new AbortController();
+  const heard: unknown[] = [];
+  const hear = (answer: unknown, isLate: boolean): number => {
+    heard.push(answer, isLate);
+    over.abort();
+    return 0;
+  };
+  await new Promise((resolve) => server.once('online', resolve));
+  await keepAsking({ ask, timeoutMs: 500, hear }, over.signal);
+  expect(heard).toEqual([{ status: 'fulfilled', value: 'well' }, false]);
+});

@@ -1,0 +1,197 @@
+/** An HTTP server that finishes: what is under way, what is on its way, and what only stays connected. */
+import { once } from 'node:events';
+import { createServer, type RequestListener, type Server, type ServerResponse } from 'node:http';
+import { type AddressInfo, connect, type Socket } from 'node:net';
+import { expect, onTestFinished, test } from 'vitest';
+import { HttpDrain, isHttpServer } from '../../../src/lifecycle/http-drain.js';
+
+const GET = 'GET / HTTP/1.1\r\nHost: a\r\n\r\n';
+const QUIET_MS = 60;
+
+async function setUp(listener: RequestListener) {
+  const server = createServer(listener);
+  const drain = new HttpDrain(server);
+  server.listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  onTestFinished(() => void server.close().closeAllConnections());
+  return { server, drain };
+}
+
+/** A connection, everything that came on it, and when it was closed. */
+async function open(server: Server) {
+  const socket = connect((server.address() as AddressInfo).port, '127.0.0.1');
+  await once(socket, 'connect');
+  onTestFinished(() => void socket.destroy());
+  let text = '';
+  socket.setEncoding('latin1').on('data', (part: string) => {
+    text += part;
+  });
+  socket.on('error', () => undefined);
+  const ended = once(socket, 'close').then(() => text);
+  return { socket, ended, text: () => text };
+}
+
+const answers = (text: string) => text.split('HTTP/1.1 200 OK').length - 1;
+const isClosing = (text: string) => /^Connection: close\r$/m.test(text);
+
+async function answered(line: { socket: Socket; text: () => string }, count: number) {
+  while (answers(line.text()) < count) await once(line.socket, 'data');
+}
+
+test('an idle connection is closed once it was quiet, and the server with it', async () => {
+  const { server, drain } = await setUp((_, response) => response.end('a'));
+  const [used, fresh] = [await open(server), await open(server)];
+  used.socket.write(GET);
+  await answered(used, 1);
+  await drain.finish(QUIET_MS);
+  expect(answers(await used.ended)).toBe(1);
+  expect(await fresh.ended).toBe('');
+});
+
+test('a request that comes on an idle connection while the server finishes is answered', async () => {
+  const { server, drain } = await setUp((_, response) => response.end('a'));
+  const line = await open(server);
+  line.socket.write(GET);
+  await answered(line, 1);
+  expect(isClosing(line.text())).toBe(false);
+  const finished = drain.finish(QUIET_MS);
+  line.socket.write(GET);
+  const text = await line.ended;
+  expect(answers(text)).toBe(2);
+  expect(isClosing(text)).toBe(true);
+  await finished;
+});
+
+test('a caller that never pauses is told to go elsewhere and keeps nobody waiting', async () => {
+  const { server, drain } = await setUp((_, response) => response.end('a'));
+  const line = await open(server);
+  let asked = 0;
+  const ask = () => {
+    asked++;
+    line.socket.write(GET);
+  };
+  line.socket.on('data', () => {
+    if (!isClosing(line.text())) ask();
+  });
+  ask();
+  await answered(line, 3);
+  drain.begin();
+  const text = await line.ended;
+  expect(answers(text)).toBe(asked);
+  await drain.finish(QUIET_MS);
+});
+
+test('a request under way is waited for, and its answer is the last of its connection', async () => {
+  const waiting: ServerResponse[] = [];
+  const { server, drain } = await setUp((_, response) => void waiting.push(response));
+  const line = await open(server);
+  line.socket.write(GET);
+  await once(server, 'request');
+  const finished = drain.finish(QUIET_MS);
+  await new Promise((resolve) => setTimeout(resolve, QUIET_MS * 2));
+  expect(server.listening).toBe(false);
+  waiting[0]!.end('late');
+  expect(await line.ended).toContain('late');
+  expect(isClosing(line.text())).toBe(true);
+  await finished;
+});
+
+test('of requests sent together, each is answered and the last ends the connection', async () => {
+  const waiting: ServerResponse[] = [];
+  const { server, drain } = await setUp((_, response) => void waiting.push(response));
+  const line = await open(server);
+  line.socket.write(GET + GET + GET);
+  while (waiting.length < 2) await once(server, 'request');
+  const finished = drain.finish(QUIET_MS);
+  while (waiting.length < 3) await once(server, 'request');
+  line.socket.write(GET);
+  await once(server, 'request');
+  for (const response of waiting) response.end('a');
+  const text = await line.ended;
+  expect(answers(text)).toBe(4);
+  expect(text.match(/Connection: close/g)).toHaveLength(1);
+  await finished;
+});
+
+test('a request of which only a part has come is waited for', async () => {
+  const { server, drain } = await setUp((_, response) => response.end('a'));
+  const line = await open(server);
+  line.socket.write(GET.slice(0, 20));
+  await new Promise((resolve) => setTimeout(resolve, 30));
+  const finished = drain.finish(QUIET_MS);
+  await new Promise((resolve) => setTimeout(resolve, QUIET_MS * 3));
+  line.socket.write(GET.slice(20));
+  expect(answers(await line.ended)).toBe(1);
+  await finished;
+});
+
+test('what has not ended is cut when somebody says so, whoever holds it', async () => {
+  const { server, drain } = await setUp(() => undefined);
+  server.on('upgrade', (_request, socket) => socket.write('HTTP/1.1 101 Switching Protocols\r\n'));
+  const [hung, upgraded] = [await open(server), await open(server)];
+  hung.socket.write(GET);
+  upgraded.socket.write('GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: x\r\n\r\n');
+  await once(upgraded.socket, 'data');
+  const finished = drain.finish(QUIET_MS);
+  drain.cut();
+  await finished;
+  expect(answers(await hung.ended)).toBe(0);
+  await upgraded.ended;
+});
+
+test('connections that were there before it came are closed with the others', async () => {
+  const { server, drain } = await setUp((_, response) => response.end('a'));
+  drain.detach();
+  const before = await open(server);
+  before.socket.write(GET);
+  await answered(before, 1);
+  const late = new HttpDrain(server);
+  await late.finish(QUIET_MS);
+  expect(answers(await before.ended)).toBe(1);
+});
+
+test('cutting ends it, too, for what cannot be cut because nobody has seen it come', async () => {
+  const { server, drain } = await setUp(() => undefined);
+  drain.detach();
+  server.on('upgrade', (_request, socket) => socket.write('HTTP/1.1 101 Switching Protocols\r\n'));
+  const before = await open(server);
+  before.socket.write('GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: x\r\n\r\n');
+  await once(before.socket, 'data');
+  const late = new HttpDrain(server);
+  const finished = late.finish(QUIET_MS);
+  late.cut();
+  await finished;
+  expect(server.listening).toBe(false);
+});
+
+test('a server that is let go of again serves as before, and holds nothing of it', async () => {
+  const { server, drain } = await setUp((_, response) => response.end('a'));
+  drain.detach();
+  expect(server.listenerCount('request')).toBe(1);
+  const line = await open(server);
+  line.socket.write(GET + GET);
+  await answered(line, 2);
+  expect(isClosing(line.text())).toBe(false);
+});
+
+test('a server that does not listen has nothing to finish', async () => {
+  await new HttpDrain(createServer()).finish(QUIET_MS);
+  expect(isHttpServer(createServer())).toBe(true);
+  expect(isHttpServer({ close() {} })).toBe(false);
+});
+
+test('a quiet connection that somebody else ends is there for a request that is on its way', async () => {
+  const { server, drain } = await setUp((_, response) => response.end('a'));
+  const there = new Set<Socket>();
+  server.on('connection', (socket) => there.add(socket));
+  const line = await open(server);
+  line.socket.write(GET);
+  await answered(line, 1);
+  drain.begin();
+  server.on('connection', (socket) => socket.destroy());
+  for (const socket of there) socket.end().destroy();
+  const late = await open(server);
+  for (const { socket } of [line, late]) socket.write(GET);
+  expect([answers(await line.ended), answers(await late.ended)]).toEqual([2, 1]);
+  await drain.finish(QUIET_MS);
+});

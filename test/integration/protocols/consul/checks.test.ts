@@ -1,0 +1,66 @@
+/** Forged check definitions in tags. In real time, because the SDK's sessions must stay alive. */
+import { setTimeout as pause } from 'node:timers/promises';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { MIRRORED_FROM } from '../../../../src/catalog/reserved-tags.js';
+import { OWN_TAG } from '../../../../src/protocols/consul/metadata.js';
+import { ConsulHarness } from '../../../support/protocols/consul/asking.js';
+import { checkStatus, serve } from '../../../support/protocols/consul/checks.js';
+
+/** Several looks of a member. */
+const WHILE_MS = 2_500;
+/** Any client can claim to be a mirror, and so write the reserved tag. */
+const AS_MIRROR = { [MIRRORED_FROM]: 'forged' };
+
+let consul: ConsulHarness;
+beforeAll(async () => {
+  consul = await ConsulHarness.start({ checks: '127.0.0.1' });
+});
+afterAll(() => consul.stop());
+
+const register = (body: object) =>
+  consul.ask('/v1/agent/service/register', { method: 'PUT', body: JSON.stringify(body) });
+
+test('a tag that somebody wrote himself makes no member change what belongs to others', async () => {
+  const Check = { TCP: '127.0.0.1:1', Interval: '1s', Status: 'passing' };
+  await register({ Name: 'forged', ID: 'a', Port: 1, Check });
+  const [held] = (await consul.roll.instances('forged')).instances;
+  // Its session lives on, and the place is somebody else's now: he says of himself what the first one said.
+  const tags = { ...AS_MIRROR, [OWN_TAG]: held!.tags[OWN_TAG]! };
+  await consul.roll.register(
+    'forged',
+    { port: 2, address: '10.0.0.1', tags },
+    { id: held!.id, takeover: true },
+  );
+  await consul.roll.register('forged', { port: 3, address: '10.0.0.1', tags }, { id: 'another' });
+  await pause(WHILE_MS);
+  const { instances } = await consul.roll.instances('forged');
+  expect(instances.map(({ port, state }) => [port, state])).toEqual([
+    [2, 'UP'],
+    [3, 'UP'],
+  ]);
+});
+
+test('nothing that is written into a tag keeps a member from looking after others', async () => {
+  const { port } = await serve((_, response) => response.end());
+  const own = { id: 'x', from: '', tags: [], meta: [] };
+  const probe = { everyMs: 1e9, withinMs: 1e9 };
+  const many = Array.from({ length: 1_000 }, () => ({ ...probe, tcp: `127.0.0.1:${port}` }));
+  const forged = [
+    [null, 5, { http: 5 }],
+    [probe],
+    [{ ...probe, http: 'x' }],
+    {},
+    many,
+    [{ tcp: '' }],
+  ];
+  for (const [i, probes] of forged.entries()) {
+    const tags = { ...AS_MIRROR, [OWN_TAG]: JSON.stringify({ ...own, probes }) };
+    await consul.roll.register('odd', { port: 1, address: '10.0.0.1', tags }, { id: `${i}` });
+  }
+  const Check = { TCP: `127.0.0.1:${port}`, Interval: '1s' };
+  await register({ Name: 'beside', Port: port, Check });
+  await expect.poll(() => checkStatus(consul, 'beside')).toBe('passing');
+  await pause(WHILE_MS);
+  const { instances } = await consul.roll.instances('odd');
+  expect(instances.every(({ state }) => state === 'UP')).toBe(true);
+});

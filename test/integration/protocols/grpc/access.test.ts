@@ -1,0 +1,141 @@
+/** Callers with tokens, and strangers, at the gRPC door of a cluster that enforces its rules. */
+import { createHash } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { status } from '@grpc/grpc-js';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { tokenText } from '../../../../src/codec/token.js';
+import { services } from '../../../../src/rpc/definitions.js';
+import { mentioning } from '../../../support/errors.js';
+import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
+import { redact } from '../../../support/redact.js';
+
+const SECRET = 's'.repeat(43);
+const hash = createHash('sha256').update(SECRET).digest('hex');
+const ADMIN = tokenText('root', SECRET);
+const CALLER = tokenText('shop', SECRET);
+const NOW = Date.now();
+
+let harness: Harness;
+
+/** Two tokens; whoever has none is a stranger from now on. */
+beforeEach(async () => {
+  harness = await Harness.start();
+  await eventually(() => harness.member.service.clusterVersion >= 7);
+  await harness.call(services.Tree.Create, { path: '/config' });
+  const token = (name: string, role: string, endsAt = 0) =>
+    setRule({ kind: 'token', name, roles: [role], hash, endsAt });
+  await token('root', 'admin');
+  await token('shop', 'caller');
+  await token('old', 'admin', NOW - 1_000);
+  await setRule({ kind: 'mode', mode: 'enforce' }, bearing(ADMIN));
+});
+
+afterEach(() => harness.stop());
+
+const setRule = (rule: object, headers = {}) =>
+  harness.call(services.Access.SetRule, { rule, acceptStrangersAsMembers: true }, headers);
+const bearing = (token: string) => ({ authorization: `Bearer ${token}` });
+
+test('whoever shows a token may do what its roles allow, at once', async () => {
+  await harness.call(services.Catalog.Services, {}, bearing(CALLER));
+  await expect(
+    harness.call(services.Tree.Get, { path: '/config' }, bearing(CALLER)),
+  ).rejects.toMatchObject({
+    code: status.PERMISSION_DENIED,
+    details: mentioning('token:shop', 'read /config'),
+  });
+  await harness.call(services.Tree.Get, { path: '/config' }, bearing(ADMIN));
+});
+
+test('a stranger learns nothing: not the members, and not whether a node is there', async () => {
+  const refused = { code: status.PERMISSION_DENIED };
+  await expect(harness.call(services.Cluster.Members, {})).rejects.toMatchObject(refused);
+  await expect(harness.call(services.Cluster.Status, {})).rejects.toMatchObject(refused);
+  const told = async (path: string) => {
+    const failure = await harness.call(services.Tree.Get, { path }).catch((error) => error);
+    return failure.details.replace(path, 'PATH');
+  };
+  expect(await told('/config')).toBe(await told('/absent'));
+  const backup = harness.follow(services.Cluster.Backup, {}, bearing(CALLER));
+  await eventually(() => backup.failure !== undefined);
+  expect(backup.failure).toMatchObject(refused);
+  const metrics = await harness.member.metrics.registry.metrics();
+  expect(metrics).toMatch(/^rollcall_access_lacks_total\{result="refused"\} [1-9]/m);
+});
+
+test.each([
+  ['that was never made', tokenText('nobody', SECRET)],
+  ['with another secret', tokenText('root', 't'.repeat(43))],
+  ['that has ended', tokenText('old', SECRET)],
+  ['of another kind', 'eyJhbGciOi'],
+])('a token %s is refused, and why', async (_, token) => {
+  const call = harness.call(services.Cluster.Status, {}, bearing(token));
+  const failure = await call.catch((error) => error);
+  expect(failure.code).toBe(status.UNAUTHENTICATED);
+  expect(redact(failure.details)).toMatchSnapshot();
+});
+
+test('whoever may read the data directory is admin, on that machine, until the member starts again', async () => {
+  const owner = await harness.file('owner.token');
+  await harness.call(services.Tree.Get, { path: '/config' }, bearing(owner.trim()));
+  const forged = tokenText('owner', SECRET);
+  await expect(
+    harness.call(services.Tree.Get, { path: '/config' }, bearing(forged)),
+  ).rejects.toMatchObject({
+    code: status.UNAUTHENTICATED,
+  });
+  expect((await harness.modeOf('owner.token')) & 0o777).toBe(0o600);
+});
+
+test('a stream ends when its token is revoked, or has ended', async () => {
+  const endsAt = Date.now() + 1_500;
+  const rule = { kind: 'token', name: 'brief', roles: ['caller'], hash, endsAt };
+  await setRule(rule, bearing(ADMIN));
+  const subscribe = (token: string) =>
+    harness.follow(services.Catalog.Subscribe, { service: 'web' }, bearing(token));
+  const [revoked, brief, stays] = [CALLER, tokenText('brief', SECRET), ADMIN].map(subscribe);
+  await eventually(() => brief!.received.length > 0 && revoked!.received.length > 0);
+  const removal = { kind: 'token', name: 'shop' };
+  await harness.call(services.Access.RemoveRule, removal, bearing(ADMIN));
+  await eventually(() => revoked!.failure !== undefined && brief!.failure !== undefined);
+  expect(revoked!.failure).toMatchObject({ code: status.PERMISSION_DENIED });
+  expect(brief!.failure).toMatchObject({ code: status.UNAUTHENTICATED });
+  expect(stays!.failure).toBeUndefined();
+});
+
+test('a session keeps its whole timeout when the token of its stream ends: its client has not left', async () => {
+  const endsAt = Date.now() + 1_000;
+  const rule = { kind: 'token', name: 'brief', roles: ['service'], hash, endsAt };
+  await setRule(rule, bearing(ADMIN));
+  const talk = harness.stream(harness.client, bearing(tokenText('brief', SECRET)));
+  const open = { secret: Buffer.alloc(16, 1), timeoutMs: 10_000, graceMs: 250 };
+  talk.send({ operations: [{ id: 1, open }] });
+  const { session } = (await talk.response(1)).open!;
+  expect(await talk.items.end()).toMatchObject({ code: status.UNAUTHENTICATED });
+  await sleep(1_000);
+  const found = await harness.call(services.Sessions.Get, { session }, bearing(ADMIN));
+  expect(found.session).toMatchObject({ detached: false });
+});
+
+test('whoever is in a namespace is not told how much there is in the whole cluster', async () => {
+  await harness.call(services.Cluster.CreateNamespace, { name: 'staging' }, bearing(ADMIN));
+  const countsIn = async (namespace: string) => {
+    const headers = { ...bearing(ADMIN), 'rollcall-namespace': namespace };
+    const status = await harness.call(services.Cluster.Status, {}, headers);
+    return [status.nodes, status.connections];
+  };
+  expect(await countsIn('default')).toEqual([expect.toSatisfy((nodes) => nodes > 0), 1]);
+  expect(await countsIn('staging')).toEqual([0, 0]);
+});
+
+test('only who may operate the whole cluster is told how much its members have to do', async () => {
+  await harness.call(services.Cluster.CreateNamespace, { name: 'staging' }, bearing(ADMIN));
+  const loadFor = async (headers: Record<string, string>) => {
+    const { requests, cpuMs } = await harness.call(services.Cluster.Status, {}, headers);
+    return [requests > 0, cpuMs > 0];
+  };
+  expect(await loadFor(bearing(ADMIN))).toEqual([true, true]);
+  expect(await loadFor(bearing(CALLER))).toEqual([false, false]);
+  const inStaging = { ...bearing(ADMIN), 'rollcall-namespace': 'staging' };
+  expect(await loadFor(inStaging)).toEqual([false, false]);
+});

@@ -1,0 +1,94 @@
+/**
+ * Goal: whoever asks any member for a backup gets every change that was acknowledged before, and nobody can hold up others
+ * by not reading. Method: members in memory behind real sockets.
+ */
+import { EventEmitter } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { status } from '@grpc/grpc-js';
+import { expect, onTestFinished, test } from 'vitest';
+import { openBackup, surveyBackup, writeBackup } from '../../../../src/backup/backup-file.js';
+import { fetchBackup } from '../../../../src/cli/backup/save.js';
+import { BACKUP_STALL_MS, BACKUPS_AT_ONCE_MAX } from '../../../../src/model/limits.js';
+import { backup } from '../../../../src/protocols/grpc/backup.js';
+import type { GrpcContext } from '../../../../src/protocols/grpc/context.js';
+import { startTestCluster } from '../../../../src/testing/index.js';
+
+const NEVER = new AbortController().signal;
+
+/** Whether one begins, which is left at once. */
+async function begins(...endpoints: string[]): Promise<boolean> {
+  for await (const _ of fetchBackup(endpoints, NEVER)) return true;
+  return false;
+}
+
+test('every member gives all that was acknowledged', async () => {
+  await using cluster = await startTestCluster();
+  const folder = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const client = cluster.connect();
+  await client.register('web', { address: '127.0.0.1', port: 1 }, { id: 'one' });
+  for (const [i, endpoint] of cluster.endpoints.entries()) {
+    const { revision } = await client.create(`/n${i}`, Buffer.alloc(900_000, 7));
+    const file = join(folder, `${i}`);
+    await writeBackup(file, fetchBackup([endpoint], NEVER));
+    const { head, instances, nodes } = await surveyBackup(file);
+    expect([head.member, instances, nodes]).toEqual([`r${i + 1}`, 1, 5 + i]);
+    expect(head.meta.snapshot.index).toBeGreaterThanOrEqual(revision);
+    const { rows } = await openBackup(file);
+    const paths: string[] = [];
+    for await (const slice of rows) for (const [key] of slice) paths.push(`${Buffer.from(key)}`);
+    expect(paths.some((path) => path.endsWith(`/n${i}`))).toBe(true);
+  }
+});
+
+/** A caller who takes nothing. */
+function idleCall(): Parameters<typeof backup>[1] & { readonly ends: status[] } {
+  const ends: status[] = [];
+  const call = Object.assign(new EventEmitter(), { isOver: false, request: {}, ends });
+  call.on('error', ({ code }) => {
+    ends.push(code);
+    call.isOver = true;
+  });
+  const peer = { proven: [], header: () => undefined, getPeer: () => '127.0.0.1:1' };
+  return Object.assign(call, peer, { write: () => false }) as never;
+}
+
+test('who takes nothing for a minute is not waited for, and only so many are served at once', async () => {
+  const alarms: (() => void)[] = [];
+  const after = (ms: number, act: () => void) => {
+    expect(ms).toBe(BACKUP_STALL_MS);
+    alarms.push(act);
+    return () => {};
+  };
+  let left = 0;
+  async function* blocks() {
+    try {
+      for (;;) yield new Uint8Array(1);
+    } finally {
+      left++;
+    }
+  }
+  const backups = { underWay: 0 };
+  const service = { backup: blocks, access: { problem: () => undefined } };
+  const parts = { ports: { after, nowMs: () => 0 }, service, backups };
+  const rest = { metrics: { request() {} }, longCalls: new Set() };
+  const context = { ...parts, ...rest } as unknown as GrpcContext;
+  const calls = Array.from({ length: BACKUPS_AT_ONCE_MAX }, idleCall);
+  for (const call of calls) expect(backup(context, call)).toBeUndefined();
+  expect(backup(context, idleCall())).toMatchObject({ code: 'OVERLOADED' });
+  await expect.poll(() => alarms.length).toBe(calls.length);
+  for (const alarm of alarms) alarm();
+  await expect.poll(() => backups.underWay).toBe(0);
+  expect(left).toBe(calls.length);
+  for (const { ends } of calls) expect(ends[0]).toBe(status.DEADLINE_EXCEEDED);
+});
+
+test('without a quorum there is none, since nobody knows what was acknowledged', async () => {
+  await using cluster = await startTestCluster();
+  await cluster.connect().create('/a', '');
+  const [survivor, ...others] = cluster.members;
+  for (const { name } of others) await cluster.kill(name);
+  await expect(begins(survivor!.endpoint)).rejects.toMatchObject({ code: 'NO_QUORUM' });
+});

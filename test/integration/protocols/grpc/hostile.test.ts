@@ -1,0 +1,111 @@
+/** Malformed HTTP/2 and request floods. Keepalive, which runs in real time, ends some of them. */
+import { once } from 'node:events';
+import { connect as connectHttp2 } from 'node:http2';
+import { connect, type Socket } from 'node:net';
+import { status } from '@grpc/grpc-js';
+import fc from 'fast-check';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { services } from '../../../../src/rpc/definitions.js';
+import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
+
+let harness: Harness;
+beforeAll(async () => {
+  // Node leaves some broken connections open after its GOAWAY; keepalive is what ends those.
+  harness = await Harness.start({ keepalive: { everyMs: 300, timeoutMs: 300 } });
+});
+afterAll(() => harness.stop());
+afterEach(async () => {
+  await harness.call(services.Cluster.Status, {});
+  await eventually(() => harness.member.service.status().hasQuorum);
+});
+
+const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
+const SETTINGS = frame(4, 0, 0, Buffer.alloc(0));
+
+function frame(type: number, flags: number, stream: number, payload: Buffer): Buffer {
+  const head = Buffer.alloc(9);
+  head.writeUIntBE(payload.length, 0, 3);
+  head[3] = type;
+  head[4] = flags;
+  head.writeUInt32BE(stream, 5);
+  return Buffer.concat([head, payload]);
+}
+
+async function open(): Promise<Socket> {
+  const [host, port] = harness.address.split(':');
+  const socket = connect(Number(port), host);
+  socket.on('error', () => {});
+  await once(socket, 'connect');
+  return socket;
+}
+
+/** Sends, and waits until the member has closed the connection. */
+async function sendUntilClosed(...parts: Buffer[]): Promise<void> {
+  const socket = await open();
+  let isClosed = false;
+  socket.on('close', () => {
+    isClosed = true;
+  });
+  socket.resume();
+  for (const part of parts) socket.write(part);
+  await eventually(() => isClosed);
+}
+
+describe('raw bytes on the port', () => {
+  it('that are no HTTP/2 end their connection', async () => {
+    await sendUntilClosed(Buffer.from('GET / HTTP/1.1\r\nhost: x\r\n\r\n'), Buffer.alloc(200, 7));
+  });
+
+  it('with frames that break the protocol end their connection', async () => {
+    const badHpack = frame(1, 4, 1, Buffer.alloc(64, 0xff));
+    await sendUntilClosed(PREFACE, SETTINGS, badHpack);
+    const hugeFrame = Buffer.from([0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 1]);
+    await sendUntilClosed(PREFACE, SETTINGS, hugeFrame);
+    const overflow = Buffer.from([0x7f, 0xff, 0xff, 0xff]);
+    const windowUpdate = frame(8, 0, 0, overflow);
+    await sendUntilClosed(PREFACE, SETTINGS, windowUpdate, windowUpdate);
+  });
+
+  it('with endless continuations of a header end their connection', async () => {
+    const continuation = frame(9, 0, 1, Buffer.alloc(16_000, 0x00));
+    const flood = Array.from({ length: 200 }, () => continuation);
+    await sendUntilClosed(PREFACE, SETTINGS, frame(1, 0, 1, Buffer.alloc(10)), ...flood);
+  });
+
+  it('of every random kind harm nobody', async () => {
+    const samples = fc.sample(fc.uint8Array({ minLength: 9, maxLength: 400 }), 40);
+    for (const bytes of samples) {
+      const socket = await open();
+      socket.write(PREFACE);
+      socket.write(SETTINGS);
+      socket.write(bytes);
+      socket.end();
+    }
+  });
+});
+
+it('a client with many unfinished requests is refused more of them, and what others ask is answered', async () => {
+  const session = connectHttp2(`http://${harness.address}`, { maxSessionMemory: 1_000 });
+  session.on('error', () => {});
+  const headers = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' };
+  const head = Buffer.from([0, 0, 0x17, 0, 0]);
+  const refused: unknown[] = [];
+  const streams = Array.from({ length: 60 }, () => {
+    const stream = session.request({ ...headers, ':path': services.Tree.Set.path });
+    stream.on('error', () => {});
+    stream.on('response', (answer) => refused.push(answer['grpc-status']));
+    stream.resume();
+    stream.write(Buffer.concat([head, Buffer.alloc(0x160000)]));
+    return stream;
+  });
+  // 46 of them fit into what a connection may leave unfinished.
+  await eventually(() => refused.length === 14);
+  expect(new Set(refused)).toEqual(new Set([String(status.RESOURCE_EXHAUSTED)]));
+  for (const stream of streams) stream.close();
+  const again = session.request({ ...headers, ':path': services.Cluster.Status.path });
+  again.end(Buffer.alloc(5));
+  again.resume();
+  const [answer] = (await once(again, 'response')) as [Record<string, unknown>];
+  expect(answer[':status']).toBe(200);
+  session.destroy();
+});

@@ -1,0 +1,77 @@
+/** `Catalog.Keep` in real time: TTL expiry, refreshes without writes, and the loss of a member. */
+import { Client, credentials } from '@grpc/grpc-js';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { services } from '../../../../src/rpc/definitions.js';
+import { startTestCluster } from '../../../../src/testing/index.js';
+import { callOn } from '../../../support/protocols/grpc/harness.js';
+import {
+  LASTING,
+  TTL_MS,
+  useKeepCluster,
+  WEB,
+} from '../../../support/protocols/grpc/keep-cluster.js';
+
+const { Catalog, Cluster } = services;
+const { cluster, callers, call, departureOf } = useKeepCluster();
+
+describe('a registration that is said again', () => {
+  test('stays for longer than its ttl through whichever member, and leaves when nobody says it any more', async () => {
+    const said = { ...WEB, service: 'lasting' };
+    const { instance, againMs } = await call(Catalog.Keep, said);
+    expect(againMs).toBe(Math.floor(TTL_MS / 3));
+    for (let i = 0; i < 2 * callers.length; i++) {
+      await new Promise((resolve) => setTimeout(resolve, againMs));
+      const again = await call(Catalog.Keep, said);
+      expect(again.instance).toEqual(instance);
+    }
+    expect((await call(Catalog.Departures, { service: 'lasting' })).departures).toEqual([]);
+    expect(await departureOf('lasting')).toMatchObject({ reason: 'expired' });
+  });
+
+  test('writes nothing while nothing differs', async () => {
+    const said = { ...LASTING, service: 'quiet' };
+    const { instance } = await call(Catalog.Keep, said);
+    // Every member has heard of it.
+    for (const _ of callers) await call(Catalog.Keep, said);
+    const leader = await cluster().leader();
+    const at = cluster().members.findIndex(({ name }) => name === leader);
+    const log = async () => (await callOn(callers[at]!, Cluster.Status, {})).appliedIndex;
+    const entriesOf = async (act: () => Promise<unknown>) => {
+      const before = await log();
+      await act();
+      return (await log()) - before;
+    };
+    const again = await entriesOf(async () => {
+      for (let i = 0; i < 30; i++)
+        expect((await call(Catalog.Keep, said)).instance).toEqual(instance);
+    });
+    // The leader's own marks may fall into it.
+    expect(again).toBeLessThanOrEqual(2);
+  });
+
+  test('gets the ttl that it asks for now', async () => {
+    const said = { ...LASTING, service: 'patient' };
+    await call(Catalog.Keep, said);
+    await call(Catalog.Keep, { ...said, ttlMs: TTL_MS });
+    expect(await departureOf('patient')).toMatchObject({ reason: 'expired' });
+  });
+});
+
+test('a registration outlives the member that took it', async () => {
+  const own = await startTestCluster({ seed: 2 });
+  onTestFinished(() => own.close());
+  const clients = own.members.map(({ name, endpoint }) => {
+    return { name, client: new Client(endpoint, credentials.createInsecure()) };
+  });
+  onTestFinished(() => {
+    for (const { client } of clients) client.close();
+  });
+  const [first, second, third] = clients as [(typeof clients)[0], ...typeof clients];
+  const { instance } = await callOn(first.client, Catalog.Keep, WEB);
+  await own.kill(first.name);
+  await own.leader();
+  for (const { client } of [second!, third!, second!, third!]) {
+    await new Promise((resolve) => setTimeout(resolve, TTL_MS / 2));
+    expect((await callOn(client, Catalog.Keep, WEB)).instance).toEqual(instance);
+  }
+});

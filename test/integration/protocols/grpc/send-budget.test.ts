@@ -1,0 +1,104 @@
+import { type ClientHttp2Session, connect } from 'node:http2';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { CONNECTION_UNSENT_BYTES_MAX } from '../../../../src/model/limits.js';
+import { codec, services } from '../../../../src/rpc/definitions.js';
+import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
+
+let harness: Harness;
+let session: ClientHttp2Session;
+beforeAll(async () => {
+  harness = await Harness.start({ keepalive: { everyMs: 400, timeoutMs: 60_000 } });
+  session = connect(`http://${harness.address}`);
+  session.on('error', () => {});
+});
+afterAll(async () => {
+  session.destroy();
+  await harness.stop();
+});
+
+function watch(path: string) {
+  return ask('/rollcall.v1.Tree/Watch', codec('WatchRequest').encode({ path }));
+}
+
+/** Nobody reads the answer before there is a listener for it. */
+function ask(method: string, body: Buffer) {
+  const head = Buffer.alloc(5);
+  head.writeUInt32BE(body.length, 1);
+  const headers = { 'content-type': 'application/grpc+proto', te: 'trailers' };
+  const call = session.request({
+    ':path': method,
+    ':method': 'POST',
+    ...headers,
+  });
+  call.on('error', () => {});
+  call.end(Buffer.concat([head, body]));
+  return call;
+}
+
+test('a crowd of unread watches on one connection is told everything once it reads', async () => {
+  await harness.call(services.Tree.Create, { path: '/large' });
+  const calls = Array.from({ length: 60 }, () => watch('/large'));
+  await eventually(() => harness.member.service.status().watches === 60);
+  const last = Buffer.alloc(300_000, 'z');
+  for (const fill of ['x', 'y'])
+    await harness.call(services.Tree.Set, { path: '/large', data: Buffer.alloc(300_000, fill) });
+  await harness.call(services.Tree.Set, { path: '/large', data: last });
+  let whole = 0;
+  const end = last.subarray(0, 1_000);
+  for (const call of calls) {
+    let isWhole = false;
+    call.on('data', (bytes: Buffer) => {
+      if (!isWhole && bytes.includes(end)) whole++;
+      isWhole ||= bytes.includes(end);
+    });
+  }
+  await eventually(() => whole === 60);
+});
+
+/** Of this process, where the member runs too. */
+function heldBytes(): number {
+  setFlagsFromString('--expose-gc');
+  runInNewContext('gc')();
+  return process.memoryUsage().arrayBuffers;
+}
+
+test('unary answers that nobody reads cost a bound, changes go on beside them, and each comes once it is read', async () => {
+  const data = Buffer.alloc(1_000_000, 'x');
+  await harness.call(services.Tree.Create, { path: '/heavy', data });
+  const before = heldBytes();
+  const get = codec('GetRequest').encode({ path: '/heavy' });
+  const calls = Array.from({ length: 100 }, () => ask('/rollcall.v1.Tree/Get', get));
+  await new Promise((resolve) => calls[0]!.once('response', resolve));
+  // Whoever comes over the same connection after them is answered: by then they have been looked at.
+  const create = codec('CreateRequest').encode({ path: '/beside' });
+  for (let i = 0; i < 20; i++) {
+    const change = ask('/rollcall.v1.Tree/Create', create);
+    await new Promise((resolve) => change.once('end', resolve).resume());
+  }
+  expect(heldBytes() - before).toBeLessThan(6 * CONNECTION_UNSENT_BYTES_MAX);
+  const lengths = await Promise.all(
+    calls.map(async (call) => {
+      let length = 0;
+      for await (const piece of call) length += (piece as Buffer).length;
+      return length;
+    }),
+  );
+  expect(Math.min(...lengths)).toBeGreaterThan(data.length);
+});
+
+test('where unread answers are more than a member keeps, who reads nothing is sent away, and nobody else', async () => {
+  const { unread } = harness.member.service.connections;
+  await harness.call(services.Tree.Create, { path: '/big', data: Buffer.alloc(900_000, 'x') });
+  const idle = connect(`http://${harness.address}`);
+  await new Promise((resolve) => idle.once('connect', resolve));
+  ask('/rollcall.v1.Tree/Get', codec('GetRequest').encode({ path: '/big' }));
+  await eventually(() => unread.used > 0);
+  unread.used += unread.limit;
+  await eventually(() => session.destroyed);
+  unread.used -= unread.limit;
+  await eventually(() => unread.used === 0);
+  expect(idle.destroyed).toBe(false);
+  idle.destroy();
+});

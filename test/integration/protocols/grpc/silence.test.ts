@@ -1,0 +1,144 @@
+import { once } from 'node:events';
+import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2';
+import { Worker } from 'node:worker_threads';
+import { Client, credentials } from '@grpc/grpc-js';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { framed } from '../../../../src/protocols/grpc/wire/call.js';
+import { codec, services } from '../../../../src/rpc/definitions.js';
+import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
+import { LinkProxy } from '../../../support/proxy.js';
+import { standStillAtPing } from '../../../support/standstill.js';
+
+let harness: Harness;
+let proxy: LinkProxy;
+beforeAll(async () => {
+  harness = await Harness.start({ keepalive: { everyMs: 200, timeoutMs: 200 } });
+  proxy = await LinkProxy.start({ target: harness.address });
+});
+afterAll(async () => {
+  await proxy.close();
+  await harness.stop();
+});
+
+/** A session with grace and an ephemeral node, over the proxy. */
+async function connect(path: string) {
+  const client = new Client(proxy.address, credentials.createInsecure(), {
+    'grpc.use_local_subchannel_pool': 1,
+  });
+  const talk = harness.stream(client);
+  const secret = Buffer.from(path.padEnd(16));
+  talk.send({ operations: [{ id: 1, open: { secret, timeoutMs: 10_000, graceMs: 250 } }] });
+  await talk.response(1);
+  talk.send({
+    operations: [
+      { id: 2, seq: 1, create: { path, kind: 1 } },
+      { id: 3, watch: { path } },
+    ],
+  });
+  await talk.response(2);
+  return client;
+}
+
+const exists = async (path: string) =>
+  (await harness.call(services.Tree.Get, { path })).node !== undefined;
+
+it('a connection that fell silent is dropped, and begins no grace', async () => {
+  const client = await connect('/silent');
+  expect(harness.member.service.status().watches).toBe(1);
+  proxy.blackhole();
+  await eventually(() => harness.member.service.status().watches === 0);
+  await new Promise((resolve) => setTimeout(resolve, 1_500));
+  expect(await exists('/silent')).toBe(true);
+  client.close();
+  proxy.heal();
+});
+
+it('a member that stood still itself keeps its quiet connections', async () => {
+  const quiet = `
+    const { parentPort, workerData } = require('node:worker_threads');
+    const session = require('node:http2').connect(workerData);
+    session.on('error', () => {}).on('close', () => parentPort.postMessage('closed'));
+    session.on('connect', () => parentPort.postMessage(session.socket.localPort));
+  `;
+  const workerData = `http://${harness.address}`;
+  const client = new Worker(quiet, { eval: true, workerData });
+  onTestFinished(async () => void (await client.terminate()));
+  const [port] = await once(client, 'message');
+  const said: string[] = [];
+  client.on('message', (text: string) => said.push(text));
+  await standStillAtPing(harness.address, 600, port);
+  await new Promise((resolve) => setTimeout(resolve, 100));
+  expect(said).toEqual([]);
+});
+
+it('a connection that was closed begins the grace', async () => {
+  const client = await connect('/closed');
+  proxy.closeConnections();
+  while (await exists('/closed'));
+  client.close();
+});
+
+it('a client that ends its streams without an error begins the grace of each of its sessions', async () => {
+  const session = connectHttp2(`http://${harness.address}`);
+  session.on('error', () => {});
+  for (const id of ['a', 'b', 'c']) {
+    const call = session.request({
+      ':path': '/rollcall.v1.Catalog/Hold',
+      ':method': 'POST',
+      'content-type': 'application/grpc+proto',
+      te: 'trailers',
+    });
+    call.on('error', () => {});
+    call.resume();
+    const terms = { service: 'g', id, port: 1, sessionTimeoutMs: 60_000, graceMs: 250 };
+    const body = codec('HoldRequest').encode(terms);
+    const head = Buffer.alloc(5);
+    head.writeUInt32BE(body.length, 1);
+    call.end(Buffer.concat([head, body]));
+  }
+  // Three at once are too many to be believed gone: they stay as suspects, without their sessions.
+  const held = async () => {
+    const { instances } = await harness.call(services.Catalog.Instances, { service: 'g' });
+    return instances.filter(({ suspect }) => !suspect).length;
+  };
+  while ((await held()) < 3);
+  session.destroy();
+  while ((await held()) > 0);
+});
+
+it('only a connection that says nothing is asked for a sign of life', async () => {
+  const pings = async (speak: (session: ClientHttp2Session) => void) => {
+    const session = connectHttp2(`http://${harness.address}`);
+    let count = 0;
+    session.on('ping', () => count++);
+    const speaking = setInterval(() => speak(session), 20);
+    await new Promise((resolve) => setTimeout(resolve, 700));
+    clearInterval(speaking);
+    session.destroy();
+    return count;
+  };
+  const [ofQuiet, ofSpeaking] = await Promise.all([
+    pings(() => {}),
+    pings((session) => void session.ping(() => {})),
+  ]);
+  expect(ofQuiet).toBeGreaterThan(1);
+  expect(ofSpeaking).toBe(0);
+});
+
+it('a spare connection, which has no call, is asked later than one that has', async () => {
+  const order: string[] = [];
+  const open = async (name: string, path: string, body: Buffer) => {
+    const session = connectHttp2(`http://${harness.address}`);
+    onTestFinished(() => session.destroy());
+    session.on('ping', () => order.push(name));
+    const headers = { ':path': path, ':method': 'POST', 'content-type': 'application/grpc+proto' };
+    const call = session.request(headers).on('error', () => {});
+    call.end(framed(body));
+    await once(call, 'data');
+  };
+  await open('watching', services.Tree.Watch.path, codec('WatchRequest').encode({ path: '/' }));
+  await open('spare', services.Cluster.Status.path, Buffer.alloc(0));
+  order.length = 0;
+  await eventually(() => order.includes('spare'));
+  expect(order.indexOf('spare')).toBeGreaterThanOrEqual(2);
+});

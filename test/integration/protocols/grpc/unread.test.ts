@@ -1,0 +1,87 @@
+/**
+ * A client that asks and asks and reads nothing. The call is one that never takes a byte, which no real
+ * connection can be held to; the member behind it is real.
+ */
+import { EventEmitter } from 'node:events';
+import { status } from '@grpc/grpc-js';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { TREE } from '../../../../src/api/tree.js';
+import { systemTime } from '../../../../src/lib/time/system-clock.js';
+import { portsOf } from '../../../../src/protocols/environment.js';
+import { createContext } from '../../../../src/protocols/grpc/context.js';
+import { SessionStream } from '../../../../src/protocols/grpc/stream.js';
+import { unaryHandlers } from '../../../../src/protocols/grpc/unary-calls.js';
+import { codec } from '../../../../src/rpc/definitions.js';
+import { eventually, Harness, SILENT } from '../../../support/protocols/grpc/harness.js';
+
+let harness: Harness;
+beforeAll(async () => {
+  harness = await Harness.start();
+});
+afterAll(() => harness.stop());
+
+class UnreadCall extends EventEmitter {
+  readonly connection = {};
+  isOver = false;
+  written = 0;
+
+  readonly proven = [];
+
+  header(): undefined {}
+
+  getDeadline(): number {
+    return Number.POSITIVE_INFINITY;
+  }
+
+  getPeer(): string {
+    return '127.0.0.1:1';
+  }
+
+  /** `done` is never called: the bytes stay here. */
+  write(bytes: Buffer): boolean {
+    this.written += bytes.length;
+    return false;
+  }
+
+  end(): void {}
+}
+
+function frameOf(operations: number) {
+  const nonsense = Array.from({ length: operations }, (_, i) => ({ id: i + 1, get: { path: '' } }));
+  return codec('StreamRequest').decode(codec('StreamRequest').encode({ operations: nonsense }));
+}
+
+it('is sent away before its refusals fill the memory, however few frames they came in', () => {
+  const { service, metrics } = harness.member;
+  const call = new UnreadCall();
+  const ends: unknown[] = [];
+  call.on('error', (end) => ends.push(end));
+  const context = createContext({ service, metrics, logger: SILENT, ports: portsOf(systemTime) });
+  new SessionStream(context, call as never);
+  const frame = frameOf(10_000);
+  for (let i = 0; i < 30 && ends.length === 0; i++) call.emit('data', frame);
+  expect(ends).toMatchObject([{ code: status.RESOURCE_EXHAUSTED }]);
+  expect(call.written).toBeLessThan(16 * 1024 * 1024);
+});
+
+it('costs nothing more once it has gone: no answer is made for a call that is over', async () => {
+  const { service, metrics } = harness.member;
+  const context = createContext({ service, metrics, logger: SILENT, ports: portsOf(systemTime) });
+  let made = 0;
+  const answer: typeof TREE.Get.answer = (...answered) => {
+    made++;
+    return TREE.Get.answer(...answered);
+  };
+  const { Get } = unaryHandlers(context, 'Tree', { Get: { ...TREE.Get, answer } });
+  const request = codec('GetRequest').decode(codec('GetRequest').encode({ path: '/' }));
+  const gone = Object.assign(new UnreadCall(), { request });
+  const there = Object.assign(new UnreadCall(), { request, connection: gone.connection });
+  let isAnswered = false;
+  Get!(gone as never, () => {});
+  Get!(there as never, () => {
+    isAnswered = true;
+  });
+  gone.isOver = true;
+  await eventually(() => isAnswered);
+  expect(made).toBe(1);
+});

@@ -1,0 +1,138 @@
+/** Goal: a client that sends without end, or reads nothing, costs a member no memory and no time that others need. */
+import { once } from 'node:events';
+import type { IncomingMessage } from 'node:http';
+import { connect, type Socket } from 'node:net';
+import { Readable } from 'node:stream';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { SharedCount } from '../../../../src/admission/fair-share.js';
+import { systemTime } from '../../../../src/lib/time/system-clock.js';
+import {
+  HTTP_ANSWER_AT_ONCE_BYTES_MAX,
+  HTTP_BODIES_BYTES_MAX,
+  HTTP_CONNECTIONS_MAX,
+  HTTP_REQUESTS_AHEAD_MAX,
+} from '../../../../src/model/limits.js';
+import { readBody, Turns } from '../../../../src/protocols/http-common/request-limits.js';
+import { until } from '../../../support/drill.js';
+import { HttpHarness } from '../../../support/protocols/http/asking.js';
+
+let http: HttpHarness;
+beforeAll(async () => {
+  http = await HttpHarness.start();
+});
+afterAll(() => http.stop());
+
+function open(): Socket {
+  const { hostname, port } = new URL(http.base);
+  const socket = connect(Number(port), hostname);
+  socket.on('error', () => {});
+  onTestFinished(() => void socket.destroy());
+  return socket;
+}
+
+function asked(verb: string, path: string, body = ''): string {
+  const { host } = new URL(http.base);
+  return `${verb} /api/v1${path} HTTP/1.1\r\nhost: ${host}\r\ncontent-length: ${body.length}\r\n\r\n${body}`;
+}
+
+test('requests that a connection sends at once are done one after the other', async () => {
+  const socket = open().setEncoding('utf8');
+  let text = '';
+  socket.on('data', (more) => {
+    text += more;
+  });
+  const names = Array.from({ length: 20 }, (_, i) => `n${i}`);
+  const writes = names.map((name) => asked('PUT', '/values/turns', name));
+  socket.write([...writes, asked('GET', '/values/turns')].join(''));
+  await until(() => text.endsWith('n19'), 'the last answer');
+  expect(text.match(/HTTP\/1.1 200/g)).toHaveLength(21);
+  expect(text.match(/"version":(\d+)/g)).toEqual(names.map((_, i) => `"version":${i}`));
+});
+
+test('who sends hundreds of requests and reads no answer is cut off', async () => {
+  await http.put('/values/large', 'x'.repeat(1024 * 1024));
+  const socket = open().pause();
+  const closed = new Promise((resolve) => socket.once('close', resolve));
+  socket.write(asked('GET', '/values/large').repeat(10 * HTTP_REQUESTS_AHEAD_MAX));
+  socket.resume();
+  await closed;
+  expect(socket.bytesRead).toBeLessThan(HTTP_REQUESTS_AHEAD_MAX * 1024 * 1024);
+});
+
+test('a thousand who come at the same moment are all answered', async () => {
+  const sockets = Array.from({ length: 4 * HTTP_CONNECTIONS_MAX }, () => open());
+  await Promise.all(sockets.map((socket) => once(socket, 'connect')));
+  const answers = sockets.map(async (socket) => {
+    socket.setEncoding('utf8');
+    socket.end(asked('GET', '/services/crowd'));
+    let text = '';
+    for await (const more of socket) text += more;
+    return text.split('\r\n', 1)[0];
+  });
+  expect(new Set(await Promise.all(answers))).toEqual(new Set(['HTTP/1.1 200 OK']));
+});
+
+test('what a client does not read is counted as that of all others, and too much of it ends long answers', async () => {
+  const { unread } = http.harness.member.service.connections;
+  await http.put('/values/large', 'x'.repeat(1024 * 1024));
+  const socket = open().pause();
+  socket.write(asked('GET', '/values/large').repeat(20));
+  await until(() => unread.used > 0, 'bytes that nobody reads');
+  unread.used += unread.limit;
+  expect(await http.ask('/values/large')).toMatchObject({
+    status: 503,
+    body: { code: 'OVERLOADED', outcome: 'not-applied' },
+  });
+  expect((await http.ask('/services')).status).toBe(200);
+  unread.used -= unread.limit;
+  socket.destroy();
+  await until(() => unread.used === 0, 'room');
+  expect((await http.ask('/values/large')).status).toBe(200);
+});
+
+test('others have their turn between two long answers', async () => {
+  const turns = new Turns(systemTime, { share: HTTP_ANSWER_AT_ONCE_BYTES_MAX });
+  const order: string[] = [];
+  setImmediate(() => setImmediate(() => order.push('other')));
+  const long = ['first', 'second'].map((name) =>
+    turns.next(HTTP_ANSWER_AT_ONCE_BYTES_MAX).then(() => order.push(name)),
+  );
+  await Promise.all(long);
+  expect(order).toEqual(['first', 'other', 'second']);
+});
+
+test('who asks for the headers of a stream alone gets them, and nothing else', async () => {
+  for (const path of ['/services/headers?watch=true', '/values/services?watch=true']) {
+    const socket = open().setEncoding('utf8');
+    socket.write(asked('HEAD', path));
+    let text = '';
+    for await (const more of socket) text += more;
+    expect(text).toMatch(/^HTTP\/1.1 200 OK\r\ncontent-type: text\/event-stream.*\r\n\r\n$/is);
+  }
+});
+
+test('a body that breaks off is the fault of its sender, and not one of the member', async () => {
+  const incoming = new Readable({ read: () => {} });
+  incoming.push('half of it');
+  const bodies = new SharedCount(HTTP_BODIES_BYTES_MAX);
+  const reading = readBody(incoming as IncomingMessage, bodies, 1_000);
+  setImmediate(() => incoming.destroy());
+  await expect(reading).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+  expect(bodies.used).toBe(0);
+});
+
+test('values that many send and never finish take no more than their room', async () => {
+  const size = 1024 * 1024;
+  const { host } = new URL(http.base);
+  const slow = Array.from({ length: 2 * (HTTP_BODIES_BYTES_MAX / size) }, async () => {
+    const socket = open().setEncoding('utf8');
+    socket.write(
+      `PUT /api/v1/values/slow HTTP/1.1\r\nhost: ${host}\r\ncontent-length: ${size}\r\n\r\n`,
+    );
+    socket.write('x'.repeat(size - 1));
+    const [text] = await once(socket, 'data');
+    return text;
+  });
+  expect(await Promise.race(slow)).toMatch(/^HTTP\/1.1 503 .*"code":"OVERLOADED"/s);
+  expect((await http.put('/values/small', 'x')).status).toBe(200);
+});

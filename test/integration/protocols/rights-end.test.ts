@@ -1,0 +1,152 @@
+/** Goal: whoever loses a right loses what he had by it, at whatever door he came in, and has it back by himself. */
+import { createHash } from 'node:crypto';
+import { expect, onTestFinished, test } from 'vitest';
+import { startTestCluster } from '../../../src/testing/index.js';
+import { until } from '../../support/drill.js';
+import { errorWith } from '../../support/errors.js';
+import { PATIENCE_MS } from '../../support/patience.js';
+import { auth, create, Talk } from '../../support/protocols/zookeeper/talk.js';
+
+const EPHEMERAL = 1;
+const AT = { address: '10.0.0.1', port: 80 };
+
+async function setUp() {
+  const cluster = await startTestCluster({ members: 1, zookeeper: true });
+  onTestFinished(() => cluster.close());
+  const { access } = cluster.connect().admin;
+  const token = await access.createToken('ann', { roles: ['admin'] });
+  const ann = cluster.connect({ token, timeoutMs: PATIENCE_MS });
+  await access.setRole('web', ['register web']);
+  const server = await access.createToken('web', { roles: ['web'] });
+  const hash = createHash('sha1').update('web:secret').digest('base64');
+  const user = `digest:web:${hash}`;
+  await access.setRoles(user, ['web', 'caller']);
+  await ann.admin.access.setMode('enforce');
+  // After a change of the rules whoever has not said who he is is sent away once.
+  const stranger = await Talk.begin(cluster.members[0]!.zookeeper);
+  await ann.admin.access.setMode('enforce');
+  await stranger.ended();
+  const ids = async () => (await ann.instances('web')).instances.map(({ id }) => id).sort();
+  const untilThere = (...wanted: string[]) =>
+    until(async () => String(await ids()) === String(wanted), `${wanted} on the roll`);
+  return { cluster, ann, server, user, untilThere };
+}
+
+test('a server whose role is taken leaves the roll, and is back by itself once it has it again', async () => {
+  const { cluster, ann, server, untilThere } = await setUp();
+  const client = cluster.connect({ token: server, timeoutMs: PATIENCE_MS });
+  const own = await client.register('web', AT, { id: 'a' });
+  await untilThere('a');
+  await ann.admin.access.setRoles('token:web', ['caller'], { acceptLosses: true });
+  await untilThere();
+  const departures = await ann.admin.departures('web');
+  expect(departures).toMatchObject([{ reason: 'revoked' }]);
+  await until(() => own.state === 'REGISTERING', 'it goes on asking');
+  await ann.admin.access.setRoles('token:web', ['web']);
+  await untilThere('a');
+});
+
+test('so does one that registered over ZooKeeper’s protocol, though it pings on', async () => {
+  const { cluster, ann, user, untilThere } = await setUp();
+  const talk = await Talk.begin(cluster.members[0]!.zookeeper);
+  onTestFinished(() => talk.close());
+  await talk.do(...auth('digest', 'web:secret'));
+  for (const path of ['/services', '/services/web']) await talk.do(...create(path));
+  const { code } = await talk.do(...create('/services/web/b', JSON.stringify(AT), EPHEMERAL));
+  expect(code).toBe(0);
+  await untilThere('b');
+  await ann.admin.access.setRoles(user, ['caller'], { acceptLosses: true });
+  await untilThere();
+});
+
+test('a view of a service that its caller may not see yet says so, and fills once he may', async () => {
+  const { cluster, ann, server } = await setUp();
+  await ann.register('db', AT, { id: 'a' });
+  await using db = cluster.connect({ token: server, timeoutMs: PATIENCE_MS }).discover('db');
+  await expect(db.ready()).rejects.toMatchObject({ code: 'DENIED' });
+  expect(() => db.pick()).toThrow(errorWith('NO_INSTANCE', 'DENIED', 'read db'));
+  await ann.admin.access.setRole('web', ['register web', 'read db']);
+  await expect
+    .poll(() => db.instances.map(({ id }) => id), { timeout: PATIENCE_MS })
+    .toEqual(['a']);
+  expect((await db.ready()).pick().id).toBe('a');
+});
+
+test('a value that its reader may not read yet says so, and is there once he may', async () => {
+  const { cluster, ann, server } = await setUp();
+  await ann.create('/config/limits', '1', { parents: true });
+  const client = cluster.connect({ token: server, timeoutMs: PATIENCE_MS });
+  await using limits = client.value('/config/limits');
+  await expect(limits.ready()).rejects.toMatchObject({ code: 'DENIED' });
+  expect([limits.state, limits.problem?.code]).toEqual(['PENDING', 'DENIED']);
+  await ann.admin.access.setRole('web', ['register web', 'read /config']);
+  await expect.poll(() => limits.value, { timeout: PATIENCE_MS }).toBe('1');
+  expect([limits.state, limits.problem]).toEqual(['LIVE', undefined]);
+});
+
+test('who waits for a lock is back in line once he may be, and has it when his turn comes', async () => {
+  const { cluster, ann } = await setUp();
+  const { access } = ann.admin;
+  await access.setRole('worker', ['read /locks', 'write /locks']);
+  const token = await access.createToken('worker', { roles: ['worker'] });
+  const held = await ann.lock('/locks/a').acquire();
+  const lock = cluster.connect({ token, timeoutMs: PATIENCE_MS }).lock('/locks/a');
+  const waiting = lock.acquire();
+  await until(async () => (await ann.list('/locks/a')).nodes.length === 2, 'he stands in line');
+  await access.setRoles('token:worker', ['caller']);
+  await until(() => lock.problem?.code === 'DENIED', 'he is told');
+  await access.setRoles('token:worker', ['worker']);
+  await until(() => lock.problem === undefined, 'he is let in again');
+  await held.release();
+  await (await waiting).release();
+});
+
+test('so is who stands for election, or watches who leads, also when he was never let in before', async () => {
+  const { cluster, ann } = await setUp();
+  const { access } = ann.admin;
+  await access.setRole('worker', ['read db']);
+  const token = await access.createToken('worker', { roles: ['worker'] });
+  const client = cluster.connect({ token, timeoutMs: PATIENCE_MS });
+  const [election, watched] = [client.election('/locks/e'), client.election('/locks/e')];
+  const leaders: string[] = [];
+  const watching = (async () => {
+    for await (const leader of watched.observe()) leaders.push(String(leader?.value));
+  })();
+  const led = election.run(async () => 'done', { value: 'worker' });
+  await until(() => election.problem?.code === 'DENIED', 'who stands is told');
+  await until(() => watched.problem?.code === 'DENIED', 'who watches is told');
+  await access.setRole('worker', ['read /locks', 'write /locks']);
+  expect(await led).toBe('done');
+  await until(() => leaders.length > 0, 'he sees who leads');
+  expect([election.problem, watched.problem]).toEqual([undefined, undefined]);
+  await client.close();
+  await watching.catch(() => undefined);
+});
+
+test('a server whose token has leaked leaves the roll as if it had gone, not when its session ends', async () => {
+  const { cluster, ann, server, untilThere } = await setUp();
+  const client = cluster.connect({ token: server, timeoutMs: PATIENCE_MS });
+  await client.register('web', AT, { id: 'a', sessionTimeoutMs: 600_000, graceMs: 500 });
+  await untilThere('a');
+  await ann.admin.access.createToken('web', { roles: ['web'] });
+  await untilThere();
+  expect(await ann.admin.departures('web')).toMatchObject([{ reason: 'disconnected' }]);
+});
+
+test('a token that is renewed stays good beside the new one for as long as was said, and a leaked one ends at once', async () => {
+  const { cluster, ann, server, untilThere } = await setUp();
+  const { access } = ann.admin;
+  const client = cluster.connect({ token: server, timeoutMs: PATIENCE_MS });
+  const own = await client.register('web', AT, { id: 'a', sessionTimeoutMs: 2_000 });
+  const next = await access.createToken('web', { roles: ['web'], formerMs: 3_600_000 });
+  for (const token of [server, next]) {
+    const other = cluster.connect({ token, timeoutMs: PATIENCE_MS });
+    await (await other.register('web', AT, { id: 'b' })).close();
+  }
+  expect(own.state).toBe('REGISTERED');
+  await access.createToken('web', { roles: ['web'] });
+  await expect(cluster.connect({ token: next }).status()).rejects.toMatchObject({
+    code: 'UNAUTHENTICATED',
+  });
+  await untilThere();
+});

@@ -1,0 +1,209 @@
+/**
+ * Goal: whoever reaches a port and is nobody there takes nothing from others: no place, no memory, no time, and no names.
+ * Method: real members that enforce their rules, floods of connections and calls, and rightful clients beside them.
+ */
+import { once } from 'node:events';
+import { type ClientHttp2Stream, connect as connectHttp2 } from 'node:http2';
+import { connect, type Socket } from 'node:net';
+import { Client, credentials, status } from '@grpc/grpc-js';
+import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { systemTime } from '../../../src/lib/time/system-clock.js';
+import { HTTP_CONNECTIONS_MAX } from '../../../src/model/limits.js';
+import { openHttpDoor } from '../../../src/protocols/http/server.js';
+import { services } from '../../../src/rpc/definitions.js';
+import { mentioning } from '../../support/errors.js';
+import { callOn, eventually, Harness, SILENT } from '../../support/protocols/grpc/harness.js';
+
+const bearing = (token: string) => ({ authorization: `Bearer ${token}` });
+
+let harness: Harness;
+let owner: Record<string, string>;
+
+async function start(options: { readonly maxConnections?: number } = {}): Promise<void> {
+  harness = await Harness.start(options);
+  onTestFinished(() => harness.stop());
+  await eventually(() => harness.member.service.clusterVersion >= 8);
+  owner = bearing((await harness.file('owner.token')).trim());
+}
+
+const setRule = (rule: object) =>
+  harness.call(services.Access.SetRule, { rule, acceptStrangersAsMembers: true }, owner);
+
+async function enforce(): Promise<void> {
+  await setRule({ kind: 'holder', name: 'cert:ann', roles: ['admin'] });
+  await setRule({ kind: 'mode', mode: 'enforce' });
+}
+
+function dial(address: string): Socket {
+  const [host, port] = address.split(':');
+  const socket = connect(Number(port), host).on('error', () => {});
+  onTestFinished(() => void socket.destroy());
+  return socket.resume();
+}
+
+function another(): Client {
+  const options = { 'grpc.use_local_subchannel_pool': 1, 'grpc.enable_retries': 0 };
+  const client = new Client(harness.address, credentials.createInsecure(), options);
+  onTestFinished(() => client.close());
+  return client;
+}
+
+/** So many questions about the methods of the member, on a connection that reads no answer. */
+function askUnread(questions: number): ClientHttp2Stream {
+  const session = connectHttp2(`http://${harness.address}`);
+  onTestFinished(() => session.destroy());
+  session.on('error', () => {});
+  const stream = session.request({
+    ':method': 'POST',
+    ':path': '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo',
+    'content-type': 'application/grpc',
+    te: 'trailers',
+  });
+  stream.on('error', () => {});
+  // file_by_filename = "rollcall/v1/catalog.proto"
+  const name = Buffer.from('rollcall/v1/catalog.proto');
+  const question = Buffer.concat([Buffer.of(0, 0, 0, 0, name.length + 2, 0x1a, name.length), name]);
+  stream.write(Buffer.concat(Array.from({ length: questions }, () => question)));
+  return stream;
+}
+
+describe('the port for clients', () => {
+  test('full of connections that say nothing, it has a place for whoever calls, and keeps those who did', async () => {
+    await start({ maxConnections: 20 });
+    await harness.call(services.Cluster.Status, {});
+    const flood = Array.from({ length: 60 }, () => dial(harness.address));
+    await Promise.all(flood.map((socket) => once(socket, 'connect')));
+    const { connections } = harness.member.service;
+    await eventually(() => connections.opened > 60);
+    for (let i = 0; i < 3; i++) await callOn(another(), services.Cluster.Status, {});
+    expect(connections.current).toBeLessThanOrEqual(20);
+    const { opened } = connections;
+    await harness.call(services.Cluster.Status, {});
+    expect(connections.opened).toBe(opened);
+  });
+
+  test('gives no stream to who has no role', async () => {
+    await start();
+    await enforce();
+    for (const [method, request] of [
+      [services.Tree.Watch, { path: '/' }],
+      [services.Catalog.Subscribe, { service: 'web' }],
+    ] as const) {
+      const stream = harness.follow(method as typeof services.Tree.Watch, request as object);
+      expect(await stream.end()).toMatchObject({ code: status.PERMISSION_DENIED });
+    }
+    const talk = harness.stream();
+    expect(await talk.items.end()).toMatchObject({ code: status.PERMISSION_DENIED });
+  });
+
+  test('keeps little of what strangers send, and all that somebody known does', async () => {
+    await start();
+    await enforce();
+    const refused: unknown[] = [];
+    // Each connection has less than somebody known may leave unfinished.
+    for (let i = 0; i < 2; i++) {
+      const session = connectHttp2(`http://${harness.address}`, { maxSessionMemory: 1_000 });
+      onTestFinished(() => session.destroy());
+      session.on('error', () => {});
+      for (let calls = 0; calls < 40; calls++) {
+        const call = session.request({
+          ...{ ':method': 'POST', ':path': services.Tree.Set.path },
+          ...{ 'content-type': 'application/grpc', te: 'trailers' },
+        });
+        call.on('error', () => {}).resume();
+        call.on('response', (answer) => refused.push(answer['grpc-status']));
+        // All of a long request but its end.
+        call.write(Buffer.concat([Buffer.of(0, 0, 0x17, 0, 0), Buffer.alloc(0x160000)]));
+      }
+    }
+    await eventually(() => refused.length > 30);
+    expect(new Set(refused)).toEqual(new Set([String(status.RESOURCE_EXHAUSTED)]));
+    const data = Buffer.alloc(1_000_000);
+    await harness.call(services.Tree.Create, { path: '/long', data }, owner);
+  });
+
+  test('answers questions about its methods without end, as long as somebody reads', async () => {
+    await start();
+    const before = process.memoryUsage().rss;
+    askUnread(20_000);
+    await harness.call(services.Cluster.Status, {});
+    await new Promise((resolve) => setTimeout(resolve, 1_000));
+    expect(process.memoryUsage().rss - before).toBeLessThan(100 * 1024 * 1024);
+  });
+
+  test('counts the answers that nobody read once, though their readers were cut off', async () => {
+    await start();
+    const { connections } = harness.member.service;
+    await harness.call(services.Cluster.Status, {});
+    for (let i = 0; i < 5; i++) {
+      const { session } = askUnread(100);
+      await eventually(() => connections.current === 2);
+      await harness.call(services.Cluster.Status, {});
+      session!.destroy();
+      await eventually(() => connections.current === 1);
+    }
+    const stream = askUnread(400);
+    await eventually(() => connections.current === 2);
+    await harness.call(services.Cluster.Status, {});
+    const trailers = once(stream, 'trailers');
+    stream.end().resume();
+    expect((await trailers)[0]).toMatchObject({ 'grpc-status': `${status.RESOURCE_EXHAUSTED}` });
+  });
+});
+
+describe('the port for metrics and health', () => {
+  let address: string;
+  beforeEach(() => start());
+
+  async function open(isMetricsOpen = false): Promise<void> {
+    const { service, metrics } = harness.member;
+    const context = { service, metrics, registry: metrics.registry, logger: SILENT, isMetricsOpen };
+    const door = await openHttpDoor({ ...context, time: systemTime, listen: '127.0.0.1:0' });
+    onTestFinished(() => door.close(0));
+    address = door.address;
+  }
+
+  const ask = (path: string, headers = {}) => fetch(`http://${address}${path}`, { headers });
+
+  test('full of connections that say nothing, it answers probes', async () => {
+    await open();
+    const flood = Array.from({ length: 2 * HTTP_CONNECTIONS_MAX }, () => dial(address));
+    await Promise.all(flood.map((socket) => once(socket, 'connect')));
+    expect((await ask('/livez')).status).toBe(200);
+  });
+
+  test('shows metrics to who may read the roll, once rules are enforced', async () => {
+    await open();
+    expect((await ask('/metrics')).status).toBe(200);
+    await enforce();
+    const refused = await ask('/metrics');
+    expect([refused.status, refused.headers.get('www-authenticate')]).toEqual([
+      401,
+      'Bearer realm="rollcall_metrics"',
+    ]);
+    expect(await refused.text()).toEqual(mentioning('read *', 'authorization: Bearer'));
+    expect((await ask('/absent')).status).toBe(401);
+    expect((await ask('/metrics', bearing('rct_web.nonsense'))).status).toBe(401);
+    await setRule({ kind: 'holder', name: 'ip:127.0.0.1', roles: ['caller'] });
+    expect((await ask('/metrics')).status).toBe(200);
+    for (const path of ['/livez', '/readyz']) expect((await ask(path)).status).toBe(200);
+  });
+
+  test('believes no header that says who somebody is', async () => {
+    await open();
+    await enforce();
+    await setRule({ kind: 'holder', name: 'ip:10.0.0.9', roles: ['admin'] });
+    const forged = {
+      'x-forwarded-for': '10.0.0.9',
+      forwarded: 'for=10.0.0.9',
+      'x-real-ip': '10.0.0.9',
+    };
+    expect((await ask('/metrics', forged)).status).toBe(401);
+  });
+
+  test('shows them to everybody where its operator says so', async () => {
+    await open(true);
+    await enforce();
+    expect((await ask('/metrics')).status).toBe(200);
+  });
+});

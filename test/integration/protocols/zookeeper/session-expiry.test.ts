@@ -1,0 +1,32 @@
+/** ZooKeeper session expiry in a cluster, in real time. */
+import { expect, it } from 'vitest';
+import { NO_NODE, OK } from '../../../../src/protocols/zookeeper/jute/codes.js';
+import { startTestCluster } from '../../../../src/testing/index.js';
+import { ENDED, reaches } from '../../../support/protocols/zookeeper/sessions.js';
+import { create, PING, Talk } from '../../../support/protocols/zookeeper/talk.js';
+
+const EPHEMERAL = 1;
+
+it('a client that pings stays; one that falls silent is sent away when its session has ended', async () => {
+  await using cluster = await startTestCluster({ zookeeper: true });
+  const [first, second] = cluster.members.map(({ zookeeper }) => zookeeper) as [string, string];
+  const [lively, silent] = await Promise.all(
+    ['/lively', '/silent'].map(async (path) => {
+      const talk = await Talk.begin(second, { timeoutMs: 2_000 });
+      await talk.do(...create(path, '', EPHEMERAL));
+      return talk;
+    }),
+  );
+  let pongs = 0;
+  while (!silent!.isOver) {
+    const { xid } = await lively!.do(...PING);
+    expect(xid).toBe(-2);
+    pongs++;
+  }
+  expect(pongs).toBeGreaterThan(3);
+  expect(await reaches(first, '/silent')).toBe(NO_NODE);
+  expect(await reaches(first, '/lively')).toBe(OK);
+  const late = await Talk.begin(first, silent!.welcome);
+  expect(late.welcome).toMatchObject(ENDED);
+  lively!.close();
+});

@@ -1,0 +1,78 @@
+/** Goal: handshakes cost the member little, whoever begins them: one in a turn, in time, and none for those who have gone. */
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
+import { expect, onTestFinished, test } from 'vitest';
+import { type AcceptorTerms, TlsAcceptor } from '../../../src/security/tls/acceptor.js';
+import { mint, mintAuthority } from '../../support/credentials.js';
+import { TestSource } from '../../support/transport/support.js';
+
+const failures: string[] = [];
+
+/** The port that it listens on. */
+async function open(
+  terms: Partial<AcceptorTerms>,
+  take = (_: Socket, accept: () => void) => accept(),
+) {
+  const ca = await mintAuthority('demo', 1);
+  const acceptor = new TlsAcceptor({
+    source: new TestSource(await mint(ca, 'a'), ca.cert),
+    ...{ timeoutMs: 5_000, patienceMs: 5_000 },
+    secured: (socket) => void socket.end('welcome'),
+    failed: (error) => void failures.push(String(error.code)),
+    ...terms,
+  });
+  const server = createServer((socket) => take(socket, () => acceptor.take(socket)));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => {
+    acceptor.close();
+    server.close();
+  });
+  return (server.address() as AddressInfo).port;
+}
+
+const greeted = (port: number): Promise<string> =>
+  new Promise((resolve) => {
+    const socket = connectTls({ port, host: '127.0.0.1', rejectUnauthorized: false });
+    socket.once('data', (text) => resolve(String(text)));
+    socket.once('error', () => resolve('nobody'));
+    socket.once('close', () => resolve('nobody'));
+  });
+
+test('who begins a handshake and says no more is sent away, and the log may say so', async () => {
+  const port = await open({ timeoutMs: 50 });
+  const silent = connect(port, '127.0.0.1').resume();
+  silent.write(Buffer.of(0x16, 3, 1));
+  await once(silent, 'close');
+  expect(failures).toEqual(['ERR_TLS_HANDSHAKE_TIMEOUT']);
+});
+
+test('a handshake whose turn came too late is not begun: its client has gone elsewhere', async () => {
+  const turnAfter = (ms: number) => (_: Socket, accept: () => void) => {
+    accept();
+    const until = performance.now() + ms;
+    while (performance.now() < until);
+  };
+  expect(await greeted(await open({ patienceMs: 20 }, turnAfter(40)))).toBe('nobody');
+  expect(await greeted(await open({}, turnAfter(40)))).toBe('welcome');
+});
+
+test('one handshake is all that a connection gets: each costs the member more than its client', async () => {
+  const port = await open({ secured: (socket) => void socket.on('error', () => {}).resume() });
+  const terms = {
+    port,
+    host: '127.0.0.1',
+    maxVersion: 'TLSv1.2',
+    rejectUnauthorized: false,
+  } as const;
+  const socket = connectTls(terms);
+  socket.on('error', () => {});
+  await once(socket, 'secureConnect');
+  const again = new Promise((resolve) => {
+    socket.renegotiate({ rejectUnauthorized: false }, (error) => resolve(error ?? 'done again'));
+    socket.once('error', resolve);
+    socket.once('close', resolve);
+  });
+  expect(await again).not.toBe('done again');
+  socket.destroy();
+});

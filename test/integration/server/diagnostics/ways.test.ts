@@ -1,0 +1,25 @@
+/** Goal: a port that another member cannot be reached at is named with the reason, and one that it can be is not. */
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
+import { expect, test } from 'vitest';
+import { tryWays } from '../../../../src/server/diagnostics/self-check.js';
+import type { MemberView } from '../../../../src/server/service.js';
+import { freePorts } from '../../../support/ports.js';
+
+test('each port of the other members is tried, and says why it cannot be reached', async () => {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const open = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const [port] = await freePorts(1);
+  const closed = `127.0.0.1:${port}`;
+  const member = (name: string, peerAddress: string, clientAddress: string) =>
+    ({ status: { name, peerAddress, clientAddress }, configuredAddress: open }) as MemberView;
+  const members = [member('r1', open, open), member('r2', open, closed), member('r3', '', '')];
+  const ways = await tryWays(members, 'r1');
+  server.close();
+  expect(ways).toMatchObject([
+    { member: 'r2', port: 'peer', address: open, problem: '' },
+    { member: 'r2', port: 'client', address: closed, problem: 'ECONNREFUSED' },
+    { member: 'r3', port: 'peer', address: open, problem: '' },
+  ]);
+});

@@ -1,0 +1,329 @@
+/** The founding meeting over real sockets: who founds, who adopts, who must not start. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
+import { asMemberId } from '../../../src/model/ids.js';
+import {
+  clusterIdOf,
+  describeDifference,
+  type InitialMember,
+} from '../../../src/transport/bootstrap.js';
+import {
+  createSocketTransport,
+  type SocketTransport,
+} from '../../../src/transport/socket-transport.js';
+import { memberId } from '../../support/contract/transport.js';
+import { mentioning } from '../../support/errors.js';
+import { LinkProxy } from '../../support/proxy.js';
+import { silentLogger } from '../../support/transport/support.js';
+
+/** Three of these make an answer. */
+const ONE_WAY_MS = 450;
+
+const opened: SocketTransport[] = [];
+afterEach(async () => {
+  await Promise.all(opened.splice(0).map((transport) => transport.close()));
+});
+
+async function open(name: string, id = memberId(name), listen = '127.0.0.1:0', more = {}) {
+  const transport = await createSocketTransport({
+    ...more,
+    listen,
+    self: { id, name },
+    logger: silentLogger,
+  });
+  opened.push(transport);
+  return transport;
+}
+
+async function openAll(names: string): Promise<[SocketTransport[], InitialMember[]]> {
+  const transports = await Promise.all([...names].map((name) => open(name)));
+  const initialMembers = transports.map((transport, i) => ({
+    name: names[i]!,
+    peerAddress: transport.address,
+  }));
+  return [transports, initialMembers];
+}
+
+describe('founding meeting', () => {
+  it('gives all founders the same cluster id, whatever the order of their lists', async () => {
+    const [transports, initialMembers] = await openAll('abc');
+    const reversed = [...initialMembers].reverse();
+    const founded = await Promise.all(
+      transports.map((transport, i) =>
+        transport.meet({ initialMembers: i === 1 ? reversed : initialMembers }),
+      ),
+    );
+    const ids = new Set(founded.map(({ history }) => history.lineage));
+    expect(ids.size).toBe(1);
+    expect([...ids][0]).toMatch(/^[0-9a-f]{32}$/);
+    for (const { founders } of founded) {
+      expect(founders).toHaveLength(3);
+      expect(founders).toContainEqual({
+        id: memberId('b'),
+        name: 'b',
+        peerAddress: initialMembers[1]!.peerAddress,
+      });
+    }
+  });
+
+  it('founds a cluster of one without asking anybody', async () => {
+    const [[alone], initialMembers] = await openAll('a');
+    const founded = await alone!.meet({ initialMembers });
+    expect(founded.founders.map(({ name }) => name)).toEqual(['a']);
+  });
+
+  it('founds nothing before the last initial member is there', async () => {
+    const [[a, b], initialMembers] = await openAll('ab');
+    const c = await open('c');
+    const address = c.address;
+    await c.close();
+    const all = [...initialMembers, { name: 'c', peerAddress: address }];
+    let founded = 0;
+    const waiting = [a!, b!].map(async (transport) => {
+      const result = await transport.meet({ initialMembers: all });
+      founded++;
+      return result;
+    });
+    const late = await open('c', memberId('c'), address);
+    expect(founded).toBe(0);
+    const last = await late.meet({ initialMembers: all });
+    for (const result of await Promise.all(waiting)) expect(result.history).toEqual(last.history);
+  });
+
+  it('comes to its end where every answer takes longer than the first questions wait', async () => {
+    const [transports, members] = await openAll('abc');
+    const slow = async ({ name, peerAddress }: InitialMember): Promise<InitialMember> => {
+      const proxy = await LinkProxy.start({ target: peerAddress });
+      onTestFinished(() => proxy.close());
+      proxy.delay(ONE_WAY_MS);
+      return { name, peerAddress: proxy.address };
+    };
+    const initialMembers = await Promise.all(members.map(slow));
+    const meet = (transport: SocketTransport) => transport.meet({ initialMembers });
+    const founded = await Promise.all(transports.map(meet));
+    expect(new Set(founded.map(({ history }) => history.lineage)).size).toBe(1);
+  });
+
+  it('lets a founder that lost only the cluster id adopt it from the others', async () => {
+    const [[a, b], initialMembers] = await openAll('ab');
+    const [first] = await Promise.all([a!.meet({ initialMembers }), b!.meet({ initialMembers })]);
+    await b!.close();
+    const again = await open('b', memberId('b'), initialMembers[1]!.peerAddress);
+    const adopted = await again.meet({ initialMembers });
+    expect(adopted).toEqual(first);
+  });
+
+  it('refuses a member whose disk is empty when the cluster exists', async () => {
+    const [[a, b], initialMembers] = await openAll('ab');
+    await Promise.all([a!.meet({ initialMembers }), b!.meet({ initialMembers })]);
+    await b!.close();
+    const emptied = await open('b', asMemberId('e'.repeat(16)), initialMembers[1]!.peerAddress);
+    await expect(emptied.meet({ initialMembers })).rejects.toMatchObject({
+      code: 'WRONG_CLUSTER',
+      message: mentioning('--join'),
+    });
+  });
+
+  it('lets an emptied founder join where it may, before and after the others have met', async () => {
+    const [[a, b], initialMembers] = await openAll('ab');
+    const joinVia = initialMembers.map(({ peerAddress }) => peerAddress);
+    const terms = { initialMembers, joinVia };
+    const [first] = await Promise.all([a!.meet(terms), b!.meet(terms)]);
+    await b!.close();
+    const emptied = await open('b', asMemberId('e'.repeat(16)), initialMembers[1]!.peerAddress);
+    expect(await emptied.meet(terms)).toEqual(first);
+  });
+
+  it('lets founders that were all emptied join whoever is left, and found nothing beside it', async () => {
+    const [[left], members] = await openAll('c');
+    const { history } = await left!.meet({ initialMembers: members });
+    const [emptied, initialMembers] = await openAll('ab');
+    const joinVia = [...initialMembers, ...members].map(({ peerAddress }) => peerAddress);
+    const met = emptied.map((transport) => transport.meet({ initialMembers, joinVia }));
+    for (const founded of await Promise.all(met)) expect(founded.history).toEqual(history);
+  });
+
+  it('founds nothing while a member behind --join is down: it may belong to a cluster', async () => {
+    const [[left], members] = await openAll('c');
+    const known = await left!.meet({ initialMembers: members });
+    const [{ peerAddress }] = members as [InitialMember];
+    await left!.close();
+    const [[emptied], initialMembers] = await openAll('a');
+    const met = emptied!.meet({ initialMembers, joinVia: [peerAddress] });
+    const before = await Promise.race([met, delay(300, 'waits')]);
+    const back = await open('c', memberId('c'), peerAddress);
+    await back.meet({ initialMembers: members, known });
+    expect((await met).history).toEqual(known.history);
+    expect(before).toBe('waits');
+  });
+
+  it('founds a cluster once whoever it may join has said that there is none', async () => {
+    const [[a, newcomer], [first, second]] = await openAll('ab');
+    const met = a!.meet({ initialMembers: [first!], joinVia: [second!.peerAddress] });
+    const joined = newcomer!.meet({ initialMembers: [], joinVia: [first!.peerAddress] });
+    expect(await joined).toEqual(await met);
+  });
+
+  it('begins with the newest cluster version that all founders know, and tells later ones', async () => {
+    const [members, initialMembers] = await openAll('abc');
+    const known = [12, 11, 13];
+    const founded = await Promise.all(
+      members.map((one, i) => one.meet({ initialMembers, knownVersion: known[i]! })),
+    );
+    expect(founded.map(({ version }) => version)).toEqual([11, 11, 11]);
+    const [[newcomer]] = await openAll('d');
+    const joinVia = initialMembers.map(({ peerAddress }) => peerAddress);
+    expect(await newcomer!.meet({ initialMembers: [], joinVia })).toMatchObject({ version: 11 });
+  });
+
+  it('asks nobody when the disk knows the cluster, and answers the others', async () => {
+    const [[a, b], initialMembers] = await openAll('ab');
+    const known = {
+      history: { lineage: clusterIdOf([]), generation: 3, mark: 'ab' },
+      founders: [
+        { id: memberId('a'), ...initialMembers[0]! },
+        { id: memberId('b'), ...initialMembers[1]! },
+      ],
+      version: 12,
+    };
+    expect(await a!.meet({ initialMembers, known })).toEqual(known);
+    expect(await b!.meet({ initialMembers })).toEqual(known);
+  });
+
+  it('says where two lists of initial members differ', async () => {
+    const [[a, b], initialMembers] = await openAll('ab');
+    const other = [...initialMembers, { name: 'c', peerAddress: '127.0.0.1:1' }];
+    const results = await Promise.allSettled([
+      a!.meet({ initialMembers }),
+      b!.meet({ initialMembers: other }),
+    ]);
+    for (const result of results) {
+      expect(result).toMatchObject({
+        status: 'rejected',
+        reason: { code: 'INVALID_ARGUMENT', message: expect.stringMatching(/ c\b/) },
+      });
+    }
+  });
+
+  it('notices a wrong name at an address, its own address, and its own absence', async () => {
+    const [[a, b], initialMembers] = await openAll('ab');
+    void b!.meet({ initialMembers }).catch(() => {});
+    const wrong = [initialMembers[0]!, { name: 'x', peerAddress: initialMembers[1]!.peerAddress }];
+    const invalid = { code: 'INVALID_ARGUMENT' };
+    await expect(a!.meet({ initialMembers: wrong })).rejects.toMatchObject(invalid);
+    const c = await open('c');
+    const mine = [
+      { name: 'c', peerAddress: 'x:1' },
+      { name: 'd', peerAddress: c.address },
+    ];
+    await expect(c.meet({ initialMembers: mine })).rejects.toMatchObject(invalid);
+    const d = await open('d');
+    await expect(d.meet({ initialMembers })).rejects.toMatchObject(invalid);
+  });
+
+  it('founds and joins no cluster that is called otherwise', async () => {
+    const [[a], initialMembers] = await openAll('a');
+    const other = await open('b', memberId('b'), '127.0.0.1:0', { cluster: 'staging' });
+    const both = [...initialMembers, { name: 'b', peerAddress: other.address }];
+    const named = { code: 'INVALID_ARGUMENT', message: expect.stringMatching(/--cluster/) };
+    await Promise.all([
+      expect(a!.meet({ initialMembers: both })).rejects.toMatchObject(named),
+      expect(other.meet({ initialMembers: both })).rejects.toMatchObject(named),
+    ]);
+    const newcomer = await open('n', memberId('n'), '127.0.0.1:0', { cluster: 'staging' });
+    const joining = newcomer.meet({ initialMembers: [], joinVia: [a!.address] });
+    await expect(joining).rejects.toMatchObject(named);
+  });
+
+  it('tells a new member which cluster it joins', async () => {
+    const [[a], initialMembers] = await openAll('a');
+    const founded = await a!.meet({ initialMembers });
+    const joiner = await open('n');
+    const joinVia = ['127.0.0.1:1', a!.address];
+    expect(await joiner.meet({ initialMembers: [], joinVia })).toEqual(founded);
+  });
+
+  it('waits while members of two clusters answer, and joins the one that is left', async () => {
+    const [[old], [first]] = await openAll('a');
+    await old!.meet({ initialMembers: [first!] });
+    const [[restored], [second]] = await openAll('b');
+    const { history } = await restored!.meet({ initialMembers: [second!] });
+    const both = [first!, second!];
+    for (const initialMembers of [[], [...both, { name: 'c', peerAddress: 'unused:1' }]]) {
+      const joiner = await open('c');
+      const joinVia = both.map(({ peerAddress }) => peerAddress);
+      const joining = joiner.meet({ initialMembers, joinVia });
+      expect(await Promise.race([joining, delay(300, 'waits')])).toBe('waits');
+      if (initialMembers.length === 0) {
+        await joiner.close();
+        await expect(joining).rejects.toMatchObject({ code: 'ABORTED' });
+        continue;
+      }
+      await old!.close();
+      expect((await joining).history).toEqual(history);
+    }
+  });
+
+  it('joins the cluster that was recovered, not what is left from before', async () => {
+    const [members, initialMembers] = await openAll('ab');
+    const lineage = clusterIdOf([]);
+    const histories = [1, 2].map((generation) => ({ lineage, generation, mark: '' }));
+    for (const [i, history] of histories.entries())
+      await members[i]!.meet({ initialMembers, known: { history, founders: [], version: 1 } });
+    const joiner = await open('n');
+    const joinVia = initialMembers.map(({ peerAddress }) => peerAddress);
+    const { history } = await joiner.meet({ initialMembers: [], joinVia });
+    expect(history).toEqual(histories[1]);
+  });
+
+  it('can be called off, and ends when the transport closes', async () => {
+    const [[a, b]] = await openAll('ab');
+    const nobody = (name: string) => [
+      { name, peerAddress: '127.0.0.1:1' },
+      { name: 'z', peerAddress: '127.0.0.1:1' },
+    ];
+    const calledOff = new AbortController();
+    const first = a!.meet({ initialMembers: nobody('a'), signal: calledOff.signal });
+    const second = b!.meet({ initialMembers: nobody('b') });
+    calledOff.abort();
+    await expect(first).rejects.toMatchObject({ code: 'ABORTED' });
+    await Promise.all([expect(second).rejects.toMatchObject({ code: 'ABORTED' }), b!.close()]);
+  });
+});
+
+describe('listening for peers', () => {
+  it('says that a port is taken, with the address', async () => {
+    const first = await open('a');
+    await expect(open('b', memberId('b'), first.address)).rejects.toMatchObject({
+      code: 'UNAVAILABLE',
+      endpoint: first.address,
+      message: expect.stringContaining(first.address),
+    });
+  });
+
+  it('refuses an address that is none', async () => {
+    await expect(open('a', memberId('a'), 'nowhere')).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+    });
+  });
+});
+
+describe('lists of founders', () => {
+  it('differ by name and by address, not by order', () => {
+    const a = { name: 'a', peerAddress: 'h:1' };
+    const b = { name: 'b', peerAddress: 'h:2' };
+    expect(describeDifference([a, b], [b, a])).toBeUndefined();
+    expect(describeDifference([a], [{ ...a, peerAddress: 'h:9' }])).toBe(
+      'a is at h:1 here and at h:9 there',
+    );
+    expect(describeDifference([a], [b])).toBe('a is only here; b is only there');
+  });
+
+  it('give another cluster id when one id changes', () => {
+    const list = (id: string) => [{ id: asMemberId(id), name: 'a', peerAddress: 'h:1' }];
+    expect(clusterIdOf(list('1'))).not.toBe(clusterIdOf(list('2')));
+    expect(clusterIdOf(list('1'))).toBe(
+      clusterIdOf([{ ...list('1')[0]!, peerAddress: 'moved:1' }]),
+    );
+  });
+});

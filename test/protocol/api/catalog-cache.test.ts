@@ -1,0 +1,255 @@
+/** Goal: whoever asks for a service again and again is told the truth of one revision each time, and misses nothing between two answers. */
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { Rolls } from '../../../src/api/cache/catalog-cache.js';
+import { faultsTo } from '../../../src/api/fault-isolation.js';
+import { Pulse } from '../../../src/api/shared-ticker.js';
+import { systemTime } from '../../../src/lib/time/system-clock.js';
+import { MEMBER_ITSELF } from '../../../src/model/access.js';
+import { asRevision } from '../../../src/model/ids.js';
+import { ROLL_EMPTY_SETS_MAX } from '../../../src/model/limits.js';
+import type { Service, Sink } from '../../../src/server/service.js';
+import { connect } from '../../support/client.js';
+import { Harness, SILENT } from '../../support/protocols/grpc/harness.js';
+
+const READER = { identities: ['ip:127.0.0.1'] };
+const LONG = { waitMs: 60_000 };
+
+let harness: Harness;
+let rolls: Rolls;
+let roll: ReturnType<typeof connect>;
+beforeAll(async () => {
+  harness = await Harness.start();
+  const { service } = harness.member;
+  const pulse = new Pulse(systemTime);
+  rolls = new Rolls({ service, fault: faultsTo(SILENT), ports: systemTime, pulse });
+  roll = connect(harness.address);
+});
+afterAll(async () => {
+  rolls.close();
+  await roll.close();
+  await harness.stop();
+});
+
+const idsOf = (set: { readonly instances: readonly { readonly id: string }[] }) =>
+  set.instances.map(({ id }) => id);
+
+test('a reader who waits is told of the next change, and of that alone', async () => {
+  const first = await rolls.read('web', READER);
+  expect(first).toMatchObject({ instances: [], changed: 1 });
+  const coming = rolls.next('web', READER, { after: first.changed, ...LONG });
+  await roll.register('other', { port: 1, address: '10.0.0.1' }, { id: 'x' });
+  const a = await roll.register('web', { port: 1, address: '10.0.0.1' }, { id: 'a' });
+  const joined = await coming;
+  expect(idsOf(joined)).toEqual(['a']);
+  expect(joined.changed).toBe(a.revision);
+  expect(joined.revision).toBeGreaterThanOrEqual(joined.changed);
+  const leaving = rolls.next('web', READER, { after: joined.changed, ...LONG });
+  await a.close();
+  const left = await leaving;
+  expect(idsOf(left)).toEqual([]);
+  expect(left.since(joined.changed)).toMatchObject([{ type: 'leave', reason: 'closed' }]);
+  expect(left.since(left.changed)).toEqual([]);
+});
+
+test('a leader who is back is no news: a thousand who wait would all be told what they know', async () => {
+  const sinks: Sink[] = [];
+  const member = harness.member.service;
+  const attach: Service['attach'] = (options, sink) => {
+    sinks.push(sink);
+    return member.attach(options, sink);
+  };
+  const service = new Proxy(member, {
+    get(whole, name) {
+      const part = name === 'attach' ? attach : Reflect.get(whole, name, whole);
+      return typeof part === 'function' ? part.bind(whole) : part;
+    },
+  });
+  const pulse = new Pulse(systemTime);
+  const own = new Rolls({ service, fault: faultsTo(SILENT), ports: systemTime, pulse });
+  onTestFinished(() => own.close());
+  const { changed, revision } = await own.read('led', READER);
+  let isAnswered = false;
+  const coming = own.next('led', READER, { after: changed, ...LONG });
+  void coming.then(() => {
+    isAnswered = true;
+  });
+  await new Promise(setImmediate);
+  for (const sink of sinks) sink.deliver([{ type: 'live', revision: asRevision(revision) }]);
+  await new Promise(setImmediate);
+  expect(isAnswered).toBe(false);
+  await roll.register('led', { port: 1, address: '10.0.0.1' }, { id: 'a' });
+  expect(idsOf(await coming)).toEqual(['a']);
+});
+
+test('what a session had goes in one answer', async () => {
+  const server = connect(harness.address);
+  for (const id of ['a', 'b', 'c'])
+    await server.register('pool', { port: 1, address: '10.0.0.1' }, { id });
+  const all = await rolls.read('pool', READER);
+  expect(idsOf(all)).toEqual(['a', 'b', 'c']);
+  const next = rolls.next('pool', READER, { after: all.changed, ...LONG });
+  const [session] = server.describe().sessions;
+  await roll.admin.revokeSession(session!.id);
+  const left = await next;
+  expect(idsOf(left)).toEqual([]);
+  expect(left.since(all.changed)).toHaveLength(3);
+  await server.close();
+});
+
+test('a change that nobody has, and one of elsewhere, are answered at once', async () => {
+  const now = await rolls.read('web', READER);
+  for (const after of [now.changed - 1, now.changed + 1_000_000])
+    expect(await rolls.next('web', READER, { after, ...LONG })).toMatchObject({
+      changed: now.changed,
+    });
+  expect(now.since(now.changed + 1_000_000)).toBeUndefined();
+});
+
+test('when the time is over, or the reader gone, the set comes as it is', async () => {
+  const { changed } = await rolls.read('web', READER);
+  expect(await rolls.next('web', READER, { after: changed, waitMs: 20 })).toMatchObject({
+    changed,
+  });
+  const signal = AbortSignal.abort();
+  expect(await rolls.next('web', READER, { after: changed, ...LONG, signal })).toMatchObject({
+    changed,
+  });
+});
+
+test('a service of thousands is read in pieces, and what changes meanwhile is in it', async () => {
+  await roll.create('/services/large', '', { parents: true });
+  const ids = Array.from({ length: 2_000 }, (_, i) => `i${i}`);
+  const dataOf = (id: string) => JSON.stringify({ name: 'large', id, address: 'h', port: 1 });
+  const create = (some: readonly string[]) =>
+    roll.transact((t) => {
+      for (const id of some) t.create(`/services/large/${id}`, dataOf(id));
+    });
+  for (let from = 0; from < ids.length; from += 200) await create(ids.slice(from, from + 200));
+  const reading = rolls.read('large', READER);
+  const changing = [create(['late']), roll.delete('/services/large/i0')];
+  await Promise.all([reading, ...changing]);
+  const expected = [...ids.slice(1), 'late'];
+  let set = await reading;
+  while (idsOf(set).length !== expected.length || idsOf(set)[0] === 'i0')
+    set = await rolls.next('large', READER, { after: set.changed, ...LONG });
+  expect(idsOf(set)).toEqual(expected);
+});
+
+test('a service that can have no such name is refused', async () => {
+  await expect(rolls.read('a/b', READER)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+});
+
+test('all services are shown at one revision, and whoever waits is told of any change', async () => {
+  const server = connect(harness.address);
+  for (const service of ['all-a', 'all-b'])
+    await server.register(service, { port: 1, address: '10.0.0.1' }, { id: 'x' });
+  const first = await rolls.readAll(READER);
+  expect([...first.services.keys()].filter((name) => name.startsWith('all-'))).toEqual([
+    ...['all-a', 'all-b'],
+  ]);
+  expect(idsOf({ instances: first.services.get('all-a')! })).toEqual(['x']);
+  const next = rolls.nextOfAll(READER, { after: first.changed, ...LONG });
+  const [session] = server.describe().sessions;
+  await roll.admin.revokeSession(session!.id);
+  const left = await next;
+  expect([...left.services.keys()].filter((name) => name.startsWith('all-'))).toEqual([]);
+  expect(left.changed).toBeGreaterThan(first.changed);
+  expect(await rolls.nextOfAll(READER, { after: left.changed, waitMs: 20 })).toMatchObject({
+    changed: left.changed,
+  });
+  await server.close();
+});
+
+/** Two who ask every ten seconds, in turn, looked like one who asks every five: a server left before the second had heard. */
+test('each reader who polls is taken to be as slow as he is, though others ask in between', async () => {
+  const { service } = harness.member;
+  const heard: number[] = [];
+  let nowMs = 0;
+  const readers = { heard: (_: string, ms: number) => heard.push(ms), waitMs: () => 0 };
+  const watched = new Proxy(service, {
+    get: (target, name) => {
+      if (name === 'readers') return readers;
+      const value = Reflect.get(target, name, target);
+      return typeof value === 'function' ? value.bind(target) : value;
+    },
+  });
+  const ports = { ...systemTime, nowMs: () => nowMs };
+  const pulse = new Pulse(systemTime);
+  const own = new Rolls({ service: watched, fault: faultsTo(SILENT), ports, pulse });
+  for (let turn = 0; turn < 4; turn++) {
+    await own.read('web', { identities: [`ip:10.0.0.${turn % 2}`] });
+    nowMs += 5_000;
+  }
+  expect(heard).toEqual([10_000, 10_000]);
+  // Each heartbeat at Consul's door made all servers drain for as long as those are apart.
+  for (let turn = 0; turn < 3; turn++) {
+    await own.readAll({ identities: [MEMBER_ITSELF] });
+    nowMs += 5_000;
+  }
+  own.close();
+  expect(heard).toHaveLength(2);
+});
+
+test('what an access list hides from a reader is in no list of all services either', async () => {
+  const owner = [{ scheme: 'digest', id: 'ann:x', permissions: 31 }];
+  for (const id of ['open', 'hidden'])
+    await roll.register('listed', { port: 1, address: '10.0.0.1' }, { id });
+  await roll.setAcl('/services/listed/hidden', owner);
+  await roll.register('listed', { port: 1, address: '10.0.0.1' }, { id: 'later' });
+  const seenBy = async (...identities: string[]) =>
+    idsOf({ instances: (await rolls.readAll({ identities })).services.get('listed')! });
+  expect(await seenBy('ip:127.0.0.1')).toEqual(['open', 'later']);
+  expect(await seenBy('digest:ann:x')).toEqual(['open', 'hidden', 'later']);
+});
+
+/** A balancer spreads the questions of one caller over all members: with an index of each member's own he would never have waited. */
+test('the index of all services is the same for whoever begins to read', async () => {
+  const given = { service: harness.member.service, fault: faultsTo(SILENT), ports: systemTime };
+  const begun = async () => {
+    const other = new Rolls({ ...given, pulse: new Pulse(systemTime) });
+    const { changed } = await other.readAll(READER);
+    other.close();
+    return changed;
+  };
+  const agreed = async () => expect(await begun()).toBe((await rolls.readAll(READER)).changed);
+  const server = await roll.register('counted', { port: 1, address: '10.0.0.1' }, { id: 'a' });
+  await agreed();
+  await roll.put('/elsewhere', 'x');
+  await agreed();
+  await server.close();
+  await agreed();
+  await roll.delete('/services/counted');
+  await agreed();
+});
+
+test('reads of unknown names keep a bounded number of watches, and evict no blocking query', async () => {
+  const member = harness.member.service;
+  let [opened, closed] = [0, 0];
+  const attach: Service['attach'] = (options, sink) => {
+    const attachment = member.attach(options, sink);
+    const close = attachment.close.bind(attachment);
+    opened++;
+    attachment.close = (reason) => {
+      closed++;
+      close(reason);
+    };
+    return attachment;
+  };
+  const service = new Proxy(member, {
+    get(whole, name) {
+      const part = name === 'attach' ? attach : Reflect.get(whole, name, whole);
+      return typeof part === 'function' ? part.bind(whole) : part;
+    },
+  });
+  const pulse = new Pulse(systemTime);
+  const own = new Rolls({ service, fault: faultsTo(SILENT), ports: systemTime, pulse });
+  onTestFinished(() => own.close());
+  const blocking = own.next('future', READER, { after: 1, ...LONG });
+  for (let i = 0; i < 2 * ROLL_EMPTY_SETS_MAX; i++)
+    await own.read(await own.spelled(`unknown-${i}`, READER), READER);
+  await new Promise(setImmediate);
+  // Besides the empty sets: the blocking query's, and that of all services.
+  expect(opened - closed).toBeLessThanOrEqual(ROLL_EMPTY_SETS_MAX + 2);
+  await roll.register('future', { port: 1, address: '10.0.0.1' }, { id: 'a' });
+  expect(idsOf(await blocking)).toEqual(['a']);
+});

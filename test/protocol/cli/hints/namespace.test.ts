@@ -1,0 +1,34 @@
+/** A namespace that was mistyped is told from one that is closed, to whoever may know all of them and to nobody else. */
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { noSuchNamespace } from '../../../../src/cli/hints/not-found.js';
+import { connect } from '../../../support/client.js';
+import { mentioning } from '../../../support/errors.js';
+import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
+
+let harness: Harness;
+
+beforeAll(async () => {
+  harness = await Harness.start();
+  await eventually(() => harness.member.service.clusterVersion >= 7);
+  await using client = connect(harness.address);
+  await client.admin.createNamespace('staging');
+});
+
+afterAll(() => harness.stop());
+
+test('an admin reads which one was meant', async () => {
+  expect(await noSuchNamespace([harness.address], 'stagin')).toMatchObject({
+    message: mentioning('"stagin"', 'staging'),
+    remedy: expect.stringContaining('rollcall namespace list'),
+  });
+  expect(await noSuchNamespace([harness.address], 'staging')).toBeUndefined();
+});
+
+test('a stranger learns nothing', async () => {
+  await using admin = connect(harness.address, {
+    token: (await harness.file('owner.token')).trim(),
+  });
+  await admin.admin.access.setRoles('cert:ann', ['admin']);
+  await admin.admin.access.setMode('enforce', { acceptStrangersAsMembers: true });
+  expect(await noSuchNamespace([harness.address], 'stagin')).toBeUndefined();
+});

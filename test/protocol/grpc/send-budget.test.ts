@@ -1,0 +1,107 @@
+/**
+ * Goal: a client that opens many streams on one connection and reads none of them costs a member one bound,
+ * not one for each stream; and once it reads, every stream goes on.
+ */
+import { EventEmitter } from 'node:events';
+import { expect, test } from 'vitest';
+import { SharedCount } from '../../../src/admission/fair-share.js';
+import {
+  ATTACHMENT_UNSENT_BYTES_MAX,
+  CONNECTION_UNSENT_BYTES_MAX,
+} from '../../../src/model/limits.js';
+import { Outlet } from '../../../src/protocols/grpc/stream-writer.js';
+import { roomOf } from '../../../src/protocols/grpc/wire/send-budget.js';
+
+class HeldCall extends EventEmitter {
+  readonly connection: object;
+  written = 0;
+  #untaken: (() => void)[] = [];
+
+  constructor(connection: object) {
+    super();
+    this.connection = connection;
+  }
+
+  write({ length }: Buffer, taken: () => void): boolean {
+    this.written += length;
+    this.#untaken.push(taken);
+    return false;
+  }
+
+  take(): void {
+    for (const taken of this.#untaken.splice(0)) taken();
+  }
+
+  end(): void {}
+}
+
+const PIECE = Buffer.alloc(ATTACHMENT_UNSENT_BYTES_MAX / 4);
+
+/** Writes as much as it may, and again whenever it is told. */
+function writer(session: object) {
+  const call = new HeldCall(session);
+  const write = () => {
+    while (outlet.hasRoom() && call.written < 8 * ATTACHMENT_UNSENT_BYTES_MAX) outlet.write(PIECE);
+  };
+  const outlet = new Outlet(call, write);
+  return { call, write };
+}
+
+const total = (all: readonly { call: HeldCall }[]) =>
+  all.reduce((sum, { call }) => sum + call.written, 0);
+
+test('streams of one connection share what it may owe, and all go on when it is taken', () => {
+  const session = {};
+  const all = Array.from({ length: 100 }, () => writer(session));
+  for (const { write } of all) write();
+  expect(total(all)).toBeLessThanOrEqual(CONNECTION_UNSENT_BYTES_MAX + PIECE.length);
+  const other = writer({});
+  other.write();
+  expect(other.call.written).toBeGreaterThan(ATTACHMENT_UNSENT_BYTES_MAX);
+  for (let round = 0; round < 100; round++) for (const { call } of all) call.take();
+  expect(total(all)).toBe(100 * 8 * ATTACHMENT_UNSENT_BYTES_MAX);
+});
+
+test('what a closed stream owed is free for the others', () => {
+  const session = {};
+  const all = Array.from({ length: 40 }, () => writer(session));
+  for (const { write } of all) write();
+  const hungry = all.find(({ call }) => call.written === 0)!;
+  for (const { call } of all) if (call.written > 0) call.emit('close');
+  expect(hungry.call.written).toBeGreaterThan(0);
+});
+
+test('many connections that nobody reads get little each, and whoever reads still gets all', () => {
+  const all = new SharedCount(20 * ATTACHMENT_UNSENT_BYTES_MAX);
+  const connect = () => {
+    const connection = {};
+    roomOf(connection, all);
+    return writer(connection);
+  };
+  const unread = Array.from({ length: 200 }, connect);
+  for (const { write } of unread) write();
+  // Whoever has nothing always gets one.
+  expect(all.used).toBeLessThanOrEqual(all.limit + unread.length * PIECE.length);
+  const { call, write } = connect();
+  write();
+  for (let round = 0; round < 100; round++) call.take();
+  expect(call.written).toBe(8 * ATTACHMENT_UNSENT_BYTES_MAX);
+  for (const each of unread) each.call.emit('close');
+  expect(all.used).toBe(0);
+});
+
+test('many connections of one holder leave others their room, whatever they do not read', () => {
+  const all = new SharedCount(20 * ATTACHMENT_UNSENT_BYTES_MAX);
+  const connect = (holder: string) => {
+    const connection = {};
+    roomOf(connection, all).belongTo(holder);
+    return writer(connection);
+  };
+  const greedy = Array.from({ length: 20 }, () => connect('token:greedy'));
+  for (let round = 0; round < 20; round++) for (const { write } of greedy) write();
+  // A connection that is owed nothing always gets one.
+  expect(all.used).toBeLessThanOrEqual(0.8 * all.limit + greedy.length * PIECE.length);
+  const { call, write } = connect('token:ann');
+  write();
+  expect(call.written).toBeGreaterThan(ATTACHMENT_UNSENT_BYTES_MAX);
+});

@@ -1,0 +1,178 @@
+/** Goal: each view of the page tells what is true, in the words of the command line, to whoever may know it. */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { rolloutFields } from '../../../../src/catalog/rollout.js';
+import type { Views } from '../../../../src/model/ui-views.js';
+import { openHttpDoor } from '../../../../src/protocols/http/server.js';
+import { mentioning } from '../../../support/errors.js';
+import { Harness } from '../../../support/protocols/grpc/harness.js';
+import { refreshUntil, useFixedRefreshInterval } from '../../../support/protocols/http/views.js';
+import { redact } from '../../../support/redact.js';
+import { START } from '../../../support/rollouts.js';
+
+useFixedRefreshInterval();
+
+let harness: Harness;
+let base: string;
+beforeAll(async () => {
+  harness = await Harness.start({ further: [openHttpDoor] });
+  base = `http://${harness.member.doors[1]!.address}`;
+});
+afterAll(() => harness.stop());
+
+async function view<Name extends keyof Views>(name: Name, query = ''): Promise<Views[Name]> {
+  const response = await fetch(`${base}/ui/views/${name}?${query}`);
+  const said = await response.json();
+  expect([response.status, said]).toEqual([200, expect.anything()]);
+  return said as Views[Name];
+}
+
+async function send(method: string, path: string, body?: object | string): Promise<void> {
+  const text = typeof body === 'object' ? JSON.stringify(body) : body;
+  const headers = { 'content-type': 'application/json' };
+  const response = await fetch(`${base}/api/v1/${path}`, {
+    ...{ method, headers },
+    ...(text === undefined ? {} : { body: text }),
+  });
+  expect([response.status, await response.text()]).toEqual([200, expect.anything()]);
+}
+
+/** Members keep servers that fall silent together with others: only the one that a test is about may. */
+const register = (place: string, tags: object = {}) => {
+  const [service, id] = place.split('/');
+  const said = { port: 8080, address: '10.0.0.1', zone: 'a', tags };
+  return send('PUT', `services/${service}/instances/${id}?ttl=600s`, said);
+};
+
+const redactSession = (text: string) => redact(text, { session: /0x[0-9a-f]+/g });
+
+describe('a service', () => {
+  test('shows its instances, who left, and why', async () => {
+    await register('web/a', { version: '7' });
+    await register('web/b');
+    await send('DELETE', 'services/web/instances/b');
+    const { service, instances, gone, settings, callers } = await view('service', 'name=web');
+    // Who looks at the page calls nobody.
+    expect(callers).toEqual([]);
+    expect(service).toMatchObject({ name: 'web', up: 1, instances: 1 });
+    expect(instances).toMatchObject([{ id: 'a', state: 'UP', version: '7', zone: 'a' }]);
+    expect(gone).toMatchObject([{ id: 'b', reason: expect.any(String) }]);
+    expect(redactSession(gone[0]!.text)).toMatchInlineSnapshot(
+      `"It deregistered itself or closed its session: its process was stopped, or the command that \`rollcall register\` ran has ended (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` says how its command ended."`,
+    );
+    expect(JSON.parse(settings)).toMatchObject({ fields: {} });
+  });
+});
+
+test('a service page says where its rollout stands', async () => {
+  await register('rolled/a', { version: '8' });
+  const split = { tag: 'version', value: '8', weight: 5, seed: 'x' };
+  const fields = rolloutFields({ ...START, split, steps: [5, 100], since: 4_711 });
+  await send('PUT', 'services/rolled/settings', { fields });
+  const { rollout } = await view('service', 'name=rolled');
+  expect(rollout).toEqual({
+    text: mentioning('version=8', '5', '100'),
+    since: 4_711,
+    details: [
+      mentioning('new version'),
+      mentioning('old version'),
+      mentioning('promotion waits', 'report'),
+    ],
+  });
+  expect(rollout!.text).toMatchInlineSnapshot(`"version=8 has 5 % of the users; then 100 %"`);
+});
+
+test('a service that nobody serves any more is a problem, until it is taken off the list', async () => {
+  await register('hello/a');
+  await send('DELETE', 'services/hello/instances/a');
+  const problem = { level: 'broken', cause: 'services/hello?tab=left' };
+  const problems = async () => (await view('now')).problems;
+  await refreshUntil(harness, async () => expect(await problems()).toMatchObject([problem]));
+  expect((await problems())[0]!.word).toMatchInlineSnapshot(`"NOBODY UP"`);
+  await send('DELETE', 'values/services/hello');
+  await refreshUntil(harness, async () => expect(await problems()).toEqual([]));
+});
+
+test('a service page says since when it is short as soon as it is', async () => {
+  await register('few/a');
+  const before = await view('service', 'name=few');
+  await send('PUT', 'services/few/settings', { fields: { expected: '2' } });
+  const { since } = (await view('service', 'name=few&find=a')).service;
+  expect(since).toBeGreaterThan(before.service.since);
+  await send('PUT', 'services/few/settings', { fields: { expected: '1' } });
+});
+
+test('who left and came back stands among those that left, with why, and not as gone', async () => {
+  await register('back/a');
+  await send('DELETE', 'services/back/instances/a');
+  await register('back/a');
+  const { gone, instances } = await view('service', 'name=back');
+  expect(gone).toMatchObject([{ id: 'a', isBack: true }]);
+  expect(redactSession(gone[0]!.text)).toMatchInlineSnapshot(
+    `"It deregistered itself or closed its session: its process was stopped, or the command that \`rollcall register\` ran has ended (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` says how its command ended."`,
+  );
+  expect(instances).toHaveLength(1);
+  // It came last, though others had come before it left.
+  const latest = async () => (await view('events', 'kind=instances')).happenings[0]!.kind;
+  await refreshUntil(harness, async () => expect(await latest()).toBe('joined'));
+});
+
+test('a problem leads to where its cause is seen: who drains has not left', async () => {
+  await register('held/a');
+  await send('PUT', 'services/held/settings', { fields: { expected: '2' } });
+  await send('PUT', 'services/held/instances/a/override', { action: 'drain', reason: 'disk' });
+  const find = async () =>
+    (await view('now')).problems.find(({ text }) =>
+      ['held', '0', '2'].every((v) => text.includes(v)),
+    );
+  await refreshUntil(harness, async () =>
+    expect(await find()).toMatchObject({ cause: 'services/held' }),
+  );
+  await send('DELETE', 'services/held/instances/a/override');
+  await send('PUT', 'services/held/settings', { fields: { expected: '1' } });
+  await refreshUntil(harness, async () => expect(await find()).toBeUndefined());
+});
+
+test('every view answers where there is next to nothing', async () => {
+  const now = await view('now');
+  expect(now).toMatchObject({ problems: [], unseen: '', survival: expect.any(String) });
+  expect(now.happenings.map(({ kind }) => kind)).toContain('left');
+  expect(await view('services', 'find=wbe')).toMatchObject({ rows: [], closest: ['web'] });
+  expect(await view('values')).toMatchObject({ path: '/', children: [] });
+  expect((await view('events', 'kind=members')).happenings.at(-1)).toMatchObject({ kind: 'start' });
+  expect((await view('cluster')).members).toMatchObject([{ name: 'a', role: 'leader' }]);
+});
+
+test('a search finds who is here, who has left and why, and values', async () => {
+  await register('shop/till-1', { team: 'blue' });
+  await register('shop/till-2');
+  await send('DELETE', 'services/shop/instances/till-2');
+  await send('PUT', 'values/tills', 'two');
+  const { instances, gone, values } = await view('find', 'text=TILL');
+  expect(instances).toEqual([{ service: 'shop', id: 'till-1' }]);
+  expect(gone).toMatchObject([{ service: 'shop', id: 'till-2' }]);
+  expect(redactSession(gone[0]!.text)).toMatchInlineSnapshot(
+    `"It deregistered itself or closed its session: its process was stopped, or the command that \`rollcall register\` ran has ended (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` says how its command ended."`,
+  );
+  expect(values).toEqual(['/tills']);
+  expect((await view('find', 'text=team')).instances).toHaveLength(1);
+  expect((await view('find', 'text=shop')).services).toMatchObject([{ name: 'shop', up: 1 }]);
+  await register('shop/till-2');
+  expect((await view('find', 'text=till')).gone).toEqual([]);
+});
+
+/** The list of services said that it was well, while the first view said that it had lost somebody. */
+test('a service that has lost somebody says so in each view, though nobody has said how many are to be there', async () => {
+  await register('losing/stays');
+  const said = { port: 8080, address: '10.0.0.1' };
+  await send('PUT', 'services/losing/instances/goes?ttl=2s', said);
+  const row = async () => (await view('services', 'find=losing&problems=true')).rows[0];
+  await refreshUntil(harness, async () => expect(await row()).toMatchObject({ lost: 1 }));
+  const { problems } = await view('now');
+  const lost = problems.find(({ cause }) => cause.startsWith('services/losing'))!;
+  expect([lost.word, lost.text]).toMatchInlineSnapshot(`
+    [
+      "LOST",
+      "losing is degraded, instances timed out or disconnected (1 UP, 1 LOST)",
+    ]
+  `);
+});

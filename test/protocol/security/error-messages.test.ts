@@ -1,0 +1,153 @@
+/**
+ * Goal: whatever TLS says of a failed connection is told in words that help. Method: real handshakes on loopback, one
+ * for each fault, seen from both sides; and the words of other stacks, as they were seen.
+ */
+import { once } from 'node:events';
+import { type AddressInfo, createServer as createPlainServer, type Server } from 'node:net';
+import { type ConnectionOptions, connect, createServer, type TLSSocket } from 'node:tls';
+import { afterEach, beforeAll, expect, it } from 'vitest';
+import {
+  callerProblem,
+  clientProblem,
+  dialProblem,
+  memberProblem,
+} from '../../../src/security/tls/error-messages.js';
+import { identitiesOf } from '../../../src/security/tls/uri-identity.js';
+import { mint, mintAuthority, type Pair } from '../../support/credentials.js';
+import { redact } from '../../support/redact.js';
+
+const r1 = { cluster: 'demo', member: 'r1' };
+let ca: Pair;
+let foreign: Pair;
+let good: Pair;
+const open: Server[] = [];
+
+beforeAll(async () => {
+  [ca, foreign] = [await mintAuthority('demo', 10), await mintAuthority('demo', 10)];
+  good = await mint(ca, 'r1');
+});
+afterEach(() => {
+  for (const server of open.splice(0)) server.close();
+});
+
+async function listen(server: Server): Promise<number> {
+  open.push(server);
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return (server.address() as AddressInfo).port;
+}
+
+/** What the one who dials sees. */
+async function dial(port: number, terms: ConnectionOptions = {}): Promise<string> {
+  const socket = connect({ host: '127.0.0.1', port, ca: ca.cert, ...terms });
+  try {
+    // Under TLS 1.3 a server refuses after the handshake.
+    await once(socket, 'data');
+    return 'connected';
+  } catch (error) {
+    return dialProblem(error, 'r1:8656', (error as { cert?: object }).cert);
+  } finally {
+    socket.destroy();
+  }
+}
+
+const serve = (own: Pair) =>
+  listen(createServer({ cert: own.cert, key: own.key }, (socket) => socket.end('hello')));
+
+it('a member that is dialled', async () => {
+  expect(await dial(await serve(good))).toBe('connected');
+  const ended = await serve(await mint(ca, 'r1', { days: -0.01 }));
+  expect(await dial(ended)).toMatchInlineSnapshot(
+    `"the certificate of r1:8656 ended: renew it there"`,
+  );
+  const other = await serve(await mint(foreign, 'r1'));
+  expect(await dial(other)).toMatchInlineSnapshot(
+    `"the certificate of r1:8656 is signed by a CA that is unknown here: add that CA to the file of trusted CAs; where it is there, an intermediate certificate is missing at the other side"`,
+  );
+  const elsewhere = await serve(await mint(ca, 'r1', { hosts: ['r1.example'] }));
+  expect(await dial(elsewhere)).toMatchInlineSnapshot(
+    `"the certificate of r1:8656 does not name that host, only DNS:r1.example, URI:rollcall://demo/member/r1: make one that contains this name"`,
+  );
+  const plain = await listen(createPlainServer((socket) => socket.end('HTTP/1.1 400 Bad\r\n\r\n')));
+  expect(await dial(plain)).toMatchInlineSnapshot(
+    `"r1:8656 speaks without TLS: turn TLS on there, or off here, if members speak on that port at all (8656 unless another was set)"`,
+  );
+  const strict = { cert: good.cert, key: good.key, ca: ca.cert, requestCert: true };
+  const wants = await listen(createServer(strict, (socket) => socket.end('hello')));
+  expect(await dial(wants)).toMatchInlineSnapshot(
+    `"r1:8656 wants a certificate, and none of a CA that it trusts was shown: see its log"`,
+  );
+});
+
+it('a caller', async () => {
+  const terms = { cert: good.cert, key: good.key, ca: ca.cert, requestCert: true };
+  const server = createServer({ ...terms, rejectUnauthorized: false });
+  const port = await listen(server);
+  const judge = async (own: Partial<Pair>): Promise<string> => {
+    const accepted = once(server, 'secureConnection');
+    const caller = connect({ host: '127.0.0.1', port, ca: ca.cert, ...own });
+    const [socket] = (await accepted) as [TLSSocket];
+    const { authorized, authorizationError } = socket;
+    const shown = socket.getPeerCertificate();
+    caller.destroy();
+    socket.destroy();
+    if (authorized) expect(identitiesOf(shown.subjectaltname)).toEqual([r1]);
+    return authorized ? 'trusted' : callerProblem(authorizationError, 'r2', shown);
+  };
+  expect(await judge(good)).toBe('trusted');
+  expect(await judge({})).toMatchInlineSnapshot(
+    `"r2 showed no certificate, perhaps since it has one of a CA that is unknown here"`,
+  );
+  expect(await judge(await mint(foreign, 'r2'))).toMatchInlineSnapshot(
+    `"the certificate of r2 is signed by a CA that is unknown here: add that CA to the file of trusted CAs; where it is there, an intermediate certificate is missing at the other side"`,
+  );
+  const ended = await judge(await mint(ca, 'r2', { days: -0.01 }));
+  expect(redact(ended, { date: /\w{3} +\d+ [\d:]{8} \d{4} GMT/g })).toMatchInlineSnapshot(
+    `"the certificate of r2 ended on <date>: renew it there"`,
+  );
+});
+
+it.each([
+  'CERTIFICATE_VERIFY_FAILED: certificate has expired',
+  'certificate is not yet valid',
+  'unsuitable certificate purpose',
+  'first record does not look like a TLS handshake',
+  'Endpoint read failed',
+  'Socket closed',
+  'connect ECONNREFUSED 10.0.0.1:8656',
+])('"%s", as other stacks have it', (seen) => {
+  expect(dialProblem(new Error(seen), 'r1')).toMatchSnapshot();
+});
+
+it.each([
+  'CERT_HAS_EXPIRED',
+  'CERT_NOT_YET_VALID',
+  'INVALID_PURPOSE',
+  'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
+])('a client whose certificate is refused for %s is told what to do', (code) => {
+  const shown = { valid_from: 'Jan  1 00:00:00 2026 GMT', valid_to: 'Jan  2 00:00:00 2026 GMT' };
+  expect(clientProblem(code, shown)).toMatchSnapshot();
+});
+
+it.each([
+  ['unsuitable certificate purpose', true],
+  ['certificate is not yet valid', true],
+  ['tlsv13 alert certificate required', true],
+  ['connect ECONNREFUSED 127.0.0.1:1', false],
+])('a member that a client cannot use because of "%s" is told of in words', (seen, isExplained) => {
+  const problem = memberProblem(`Last error: Error: ${seen}`, 'this member');
+  if (isExplained) expect(problem).toMatchSnapshot();
+  else expect(problem).toBeUndefined();
+});
+
+it('a port on which something else is spoken is told from a member, at both ends', () => {
+  const seen = (of: string) =>
+    `80ACE1B2:error:0A000460:SSL routines:${of}:../deps/openssl/ssl.c:1601:\n`;
+  const alert = seen('ssl3_read_bytes:tlsv1 alert no application protocol');
+  expect(memberProblem(alert, 'it')).toMatchInlineSnapshot(
+    `"it speaks something else than clients do: they connect to another port (8655 unless it was set)"`,
+  );
+  const asked = new Error(seen('tls_handle_alpn:no application protocol'));
+  expect(callerProblem(asked, 'the client')).toMatchInlineSnapshot(
+    `"the client speaks something else than this port: it is meant for another"`,
+  );
+});

@@ -1,0 +1,279 @@
+/** JWTs of a real issuer: which name somebody, why others do not, and what happens when its keys change or it is gone. */
+import { createPublicKey } from 'node:crypto';
+import { SignJWT, UnsecuredJWT } from 'jose';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import type { IssuerRule } from '../../../../src/model/access.js';
+import { JWKS_BYTES_MAX, JWKS_FETCH_MS_MAX } from '../../../../src/model/limits.js';
+import { JwtBearers } from '../../../../src/security/auth/jwt-authenticator.js';
+import { mentioning } from '../../../support/errors.js';
+import { AUDIENCE, type Claims, TestIssuer } from '../../../support/issuer.js';
+import { redact } from '../../../support/redact.js';
+
+const SECOND = 1_000;
+const MINUTE = 60 * SECOND;
+const START_MS = Date.UTC(2026, 0);
+
+let issuer: TestIssuer;
+let issuers: Map<string, IssuerRule>;
+let bearers: JwtBearers;
+/** Added to both clocks. */
+let passedMs: number;
+let events: unknown[];
+/** The deadline of the latest request for keys. It expires only when a test aborts it. */
+let fetchDeadline: AbortController;
+
+beforeEach(() => {
+  vi.setSystemTime(START_MS);
+  const timeout = vi.spyOn(AbortSignal, 'timeout').mockImplementation(() => {
+    fetchDeadline = new AbortController();
+    return fetchDeadline.signal;
+  });
+  return () => {
+    timeout.mockRestore();
+    vi.useRealTimers();
+  };
+});
+
+beforeEach(async () => {
+  issuer = await TestIssuer.start();
+  issuers = new Map([['corp', ruleWith()]]);
+  passedMs = 0;
+  events = [];
+  const say = (fields: object) => void events.push('event' in fields && fields.event);
+  bearers = new JwtBearers({
+    access: {
+      get issuers() {
+        return issuers;
+      },
+    },
+    logger: { debug: say, info: say, warn: say, error: say },
+    nowMs: () => START_MS + passedMs,
+    wallMs: () => START_MS + passedMs,
+  });
+});
+
+afterEach(() => issuer.stop().catch(() => {}));
+
+function ruleWith(some: Partial<IssuerRule> = {}): IssuerRule {
+  return { kind: 'issuer', issuer: issuer.url, audience: AUDIENCE, keys: '', ...some };
+}
+
+const secondsFromNow = (seconds: number) => START_MS / SECOND + seconds;
+
+describe('a JWT names its bearer', () => {
+  test.each(['RS256', 'PS256', 'ES256', 'EdDSA'])('signed by %s', async (alg) => {
+    await issuer.rotate('key', alg);
+    const sub = 'system:serviceaccount:prod:web';
+    const exp = secondsFromNow(60);
+    const token = await issuer.sign({ sub, exp, aud: ['other', AUDIENCE] });
+    expect(await bearers.identify(token)).toEqual({
+      identity: `jwt:corp:${sub}`,
+      endsAt: exp * SECOND + 30 * SECOND,
+    });
+  });
+
+  test.each([
+    ['in the rule', () => JSON.stringify(issuer.keys)],
+    ['at a URL of their own', () => `${issuer.url}/keys`],
+  ])('with keys %s', async (_, keys) => {
+    const token = await issuer.sign();
+    issuers = new Map([['corp', ruleWith({ keys: keys() })]]);
+    delete issuer.pages['/.well-known/openid-configuration'];
+    expect(await bearers.identify(token)).toMatchObject({ identity: 'jwt:corp:web' });
+  });
+
+  test('at once when it was shown before, until it ends or its issuer is trusted no more', async () => {
+    const token = await issuer.sign({ exp: secondsFromNow(60) });
+    const together = await Promise.all([bearers.identify(token), bearers.identify(token)]);
+    expect(together[0]).toBe(together[1]);
+    expect(bearers.identify(token)).toBe(together[0]);
+    expect(issuer.asked).toBe(2);
+    passedMs = 2 * MINUTE;
+    expect(await bearers.identify(token)).toMatchObject({ code: 'UNAUTHENTICATED' });
+    passedMs = 0;
+    await bearers.identify(token);
+    issuers = new Map();
+    expect(await bearers.identify(token)).toMatchObject({ code: 'UNAUTHENTICATED' });
+  });
+});
+
+/** For the log; bearers are told it of tokens that are signed. */
+const reasonOf = (failure: unknown) => String((failure as Error).cause ?? failure);
+
+describe('a JWT is worth nothing', () => {
+  const claims: [string, Claims, string][] = [
+    ['of another issuer', { iss: 'https://elsewhere.example' }, 'https://elsewhere.example'],
+    ['for somebody else', { aud: 'billing' }, 'billing'],
+    ['that has ended', { exp: secondsFromNow(-60) }, '"exp" claim timestamp check failed'],
+    ['that is not good yet', { nbf: secondsFromNow(60) }, '"nbf" claim timestamp check failed'],
+    ['without an end', { exp: undefined }, 'missing required "exp" claim'],
+    ['of nobody', { sub: undefined }, 'missing required "sub" claim'],
+    ['of two at once', { sub: 'web\ncert:ann' }, '(sub)'],
+  ];
+  test.each(claims)('%s', async (_, some, why) => {
+    const failure = await bearers.identify(await issuer.sign(some));
+    expect(failure).toMatchObject({ code: 'UNAUTHENTICATED' });
+    expect(reasonOf(failure)).toContain(why);
+  });
+
+  const named = () => ({ iss: issuer.url, aud: AUDIENCE, sub: 'web', exp: secondsFromNow(60) });
+  const forged: [string, () => Promise<string>, string?][] = [
+    ['without a signature', async () => new UnsecuredJWT(named()).encode(), '"alg" (Algorithm)'],
+    ['whose secret is the public key', signedWithPublicKey, '"alg" (Algorithm)'],
+    ['with an unknown key', () => issuer.sign({}, { kid: 'other' })],
+    ['with a key of another issuer', signedElsewhere, 'signature verification failed'],
+    ['that is none', async () => 'eyJhbGciOi'],
+    ['but half a token of Rollcall', async () => 'rct_web.x'],
+  ];
+  test('and whoever wrote it himself hears what it says, and nothing of whom the cluster trusts', async () => {
+    const made = [
+      ...forged.slice(0, 2).map(([, make]) => make),
+      signedElsewhere,
+      () => issuer.sign({ aud: 'billing' }),
+    ];
+    const told: string[] = [];
+    for (const make of made) told.push(String(await bearers.identify(await make())));
+    expect(told.at(-1)).toEqual(mentioning(issuer.url, '"billing"'));
+    const besides = told.map((text) => text.replace('"billing"', `"${AUDIENCE}"`));
+    expect(
+      [...new Set(besides)].map((text) => redact(text, { issuer: issuer.url })),
+    ).toMatchInlineSnapshot(`
+      [
+        "RollcallError: UNAUTHENTICATED: no issuer that this cluster trusts has signed this JWT for it: it names the issuer "<issuer>" and the audience "rollcall"; the log of the member says what is wrong",
+      ]
+    `);
+  });
+
+  test.each(forged)('%s', async (_, make, why) => {
+    const failure = await bearers.identify(await make());
+    expect(failure).toMatchObject({ code: 'UNAUTHENTICATED' });
+    // The reasons in the table are those of the JWT library; the others are Rollcall's own.
+    if (why === undefined)
+      expect(redact(reasonOf(failure), { issuer: issuer.url })).toMatchSnapshot();
+    else expect(reasonOf(failure)).toContain(why);
+  });
+
+  /** The classic: who takes the algorithm from the token uses the public key as a shared secret. */
+  function signedWithPublicKey(): Promise<string> {
+    const key = createPublicKey({ key: issuer.keys.keys[0] as never, format: 'jwk' });
+    const pem = key.export({ type: 'spki', format: 'pem' }) as string;
+    const header = { alg: 'HS256', kid: 'first' };
+    return new SignJWT(named()).setProtectedHeader(header).sign(Buffer.from(pem));
+  }
+
+  async function signedElsewhere(): Promise<string> {
+    const other = await TestIssuer.start();
+    await other.stop();
+    return other.sign({ iss: issuer.url });
+  }
+});
+
+test('a new key of the issuer is found, and one that it withdrew is good no more', async () => {
+  const old = await issuer.sign();
+  await bearers.identify(old);
+  await issuer.rotate('second');
+  const next = await issuer.sign();
+  expect(await bearers.identify(next)).toMatchObject({ code: 'UNAVAILABLE' });
+  passedMs += 3 * SECOND;
+  expect(await bearers.identify(next)).toMatchObject({ identity: 'jwt:corp:web' });
+  expect(await bearers.identify(old)).toMatchObject({ code: 'UNAVAILABLE' });
+  passedMs += 3 * SECOND;
+  expect(await bearers.identify(old)).toMatchObject({ code: 'UNAUTHENTICATED' });
+});
+
+/** `kid` is optional, and some issuers leave it out. */
+const NAMELESS = { kid: undefined };
+
+test('a JWT that names no key is good when any key of its issuer has signed it', async () => {
+  const former = issuer.keys.keys;
+  await issuer.rotate('second');
+  const [second] = issuer.keys.keys;
+  await issuer.rotate('third');
+  issuer.pages['/keys'] = { keys: [...former, second, ...issuer.keys.keys] };
+  expect(await bearers.identify(await issuer.sign({}, NAMELESS))).toMatchObject({
+    identity: 'jwt:corp:web',
+  });
+  const ended = await issuer.sign({ exp: secondsFromNow(-60) }, NAMELESS);
+  expect(await bearers.identify(ended)).toMatchObject({
+    message: expect.stringContaining('"exp"'),
+  });
+  // As nobody's key does.
+  await issuer.rotate('fourth');
+  issuer.pages['/keys'] = { keys: [...former, second] };
+  passedMs += 3 * SECOND;
+  const strange = await issuer.sign({}, NAMELESS);
+  expect(await bearers.identify(strange)).toMatchObject({ code: 'UNAUTHENTICATED' });
+});
+
+test('a JWT that names no key is good with the next key of its issuer too', async () => {
+  await bearers.identify(await issuer.sign({}, NAMELESS));
+  await issuer.rotate('second');
+  passedMs += 3 * SECOND;
+  expect(await bearers.identify(await issuer.sign({}, NAMELESS))).toMatchObject({
+    identity: 'jwt:corp:web',
+  });
+});
+
+test.each([
+  ['that does not answer as it should', () => `${issuer.url}/internal?key=secret`],
+  ['that names a user', () => issuer.url.replace('//', '//ann:secret@')],
+])('whoever writes a JWT himself is not told the URL of keys %s', async (_, keys) => {
+  issuers = new Map([['corp', ruleWith({ keys: keys() })]]);
+  const failure = await bearers.identify(await issuer.sign());
+  expect(failure).toMatchObject({ code: 'UNAVAILABLE' });
+  expect(redact(String(failure), { issuer: issuer.url })).toMatchSnapshot();
+  expect(String(failure)).not.toContain('secret');
+});
+
+test('keys are read again when they are old, without anybody waiting', async () => {
+  const token = await issuer.sign();
+  const bearer = await bearers.identify(token);
+  await issuer.rotate('second');
+  passedMs += 6 * MINUTE;
+  expect(bearers.identify(token)).toBe(bearer);
+  await expect.poll(() => bearers.identify(token)).not.toBe(bearer);
+});
+
+test('an issuer that is gone: known keys stay good, and others are asked for later', async () => {
+  await bearers.identify(await issuer.sign());
+  await issuer.stop();
+  passedMs += 6 * MINUTE;
+  const sign = () => issuer.sign({ sub: 'another', exp: secondsFromNow(3_600) });
+  expect(await bearers.identify(await sign())).toMatchObject({ identity: 'jwt:corp:another' });
+  await expect.poll(() => events).toEqual(['access.issuer']);
+  await issuer.rotate('second');
+  passedMs += 3 * SECOND;
+  expect(await bearers.identify(await sign())).toMatchObject({
+    code: 'UNAVAILABLE',
+    message: expect.stringContaining('ECONNREFUSED'),
+    retryAfterMs: expect.any(Number),
+  });
+});
+
+test('an issuer that says nothing is not waited for', async () => {
+  issuer.pages['/keys'] = null;
+  const token = await issuer.sign();
+  const identified = bearers.identify(token);
+  await expect.poll(() => issuer.asked).toBe(2);
+  expect(AbortSignal.timeout).toHaveBeenLastCalledWith(JWKS_FETCH_MS_MAX);
+  fetchDeadline.abort(new DOMException('deadline exceeded', 'TimeoutError'));
+  expect(await identified).toMatchObject({
+    code: 'UNAVAILABLE',
+    message: mentioning('3000'),
+  });
+});
+
+test.each([
+  ['says that it is another', { issuer: 'https://elsewhere.example' }, 'https://elsewhere.example'],
+  [
+    'sends us to a place without TLS',
+    { jwks_uri: 'http://192.0.2.1/keys' },
+    'http://192.0.2.1/keys',
+  ],
+  ['says too much', { padding: 'x'.repeat(70_000) }, `${JWKS_BYTES_MAX}`],
+])('an issuer that %s gives no keys', async (_, some, why) => {
+  const page = '/.well-known/openid-configuration';
+  issuer.pages[page] = { ...(issuer.pages[page] as object), ...some };
+  const failure = await bearers.identify(await issuer.sign());
+  expect(failure).toMatchObject({ code: 'UNAVAILABLE', message: expect.stringContaining(why) });
+});

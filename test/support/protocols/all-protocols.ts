@@ -1,0 +1,112 @@
+/** Members on one fast-forward clock, each with every listener that accepts registrations. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { request } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { Client, credentials } from '@grpc/grpc-js';
+import { onTestFinished } from 'vitest';
+import { openConsulDoor } from '../../../src/protocols/consul/server.js';
+import { openEurekaDoor } from '../../../src/protocols/eureka/server.js';
+import { openGrpcDoor } from '../../../src/protocols/grpc/server.js';
+import { openHttpDoor } from '../../../src/protocols/http/server.js';
+import { openZooKeeperDoor } from '../../../src/protocols/zookeeper/server.js';
+import { startMember } from '../../../src/server/main.js';
+import type { DoorOpener } from '../../../src/server/protocol.js';
+import { FastForwardClock } from '../fast-forward-clock.js';
+import { PATIENCE_MS } from '../patience.js';
+import { freePorts } from '../ports.js';
+import { SILENT } from './grpc/harness.js';
+
+const STEP_MS = 100;
+const ADAPTERS = {
+  grpc: (context) => openGrpcDoor(context),
+  http: openHttpDoor,
+  consul: (context) => openConsulDoor({ ...context, choices: { checks: '127.0.0.1' } }),
+  eureka: openEurekaDoor,
+  zookeeper: openZooKeeperDoor,
+} satisfies Record<string, DoorOpener>;
+
+export type Listeners = Readonly<Record<keyof typeof ADAPTERS, string>> & {
+  readonly channel: Client;
+};
+
+/** Starts the members for the current test. */
+export async function startMembers(size: number) {
+  const time = new FastForwardClock();
+  const directory = await mkdtemp(join(tmpdir(), 'rollcall-test-'));
+  const initialMembers = (await freePorts(size)).map((port, i) => ({
+    name: `m${i}`,
+    peerAddress: `127.0.0.1:${port}`,
+  }));
+  const members = await Promise.all(
+    initialMembers.map(({ name, peerAddress }) =>
+      startMember({
+        name,
+        dataDir: join(directory, name),
+        initialMembers,
+        peerListen: peerAddress,
+        clientAddress: '127.0.0.1:2',
+        httpAddress: '127.0.0.1:3',
+        logger: SILENT,
+        time,
+        doors: Object.values(ADAPTERS).map((open) => ({ listen: '127.0.0.1:0', open })),
+      }),
+    ),
+  );
+  const at = members.map(({ doors }) => {
+    const addresses = Object.keys(ADAPTERS).map((protocol, i) => [protocol, doors[i]!.address]);
+    const channel = new Client(doors[0]!.address, credentials.createInsecure());
+    return { ...Object.fromEntries(addresses), channel } as Listeners;
+  });
+  onTestFinished(async () => {
+    for (const { channel } of at) channel.close();
+    await time.advanceUntil(Promise.all(members.map((member) => member.close())));
+    await rm(directory, { recursive: true });
+  });
+
+  /** Advances the clock until the condition holds. Returns by how many milliseconds. */
+  async function advanceUntil(isTrue: () => boolean | Promise<boolean>): Promise<number> {
+    const deadline = performance.now() + PATIENCE_MS;
+    let advancedMs = 0;
+    for (; !(await isTrue()); advancedMs += STEP_MS) {
+      if (performance.now() > deadline) throw new Error(`never: ${isTrue}`);
+      await time.advance(STEP_MS);
+    }
+    return advancedMs;
+  }
+
+  const hasQuorum = () => members.every(({ service }) => service.status().hasQuorum);
+  await advanceUntil(hasQuorum);
+
+  /** Stops the leader and waits for the next. Its entry in `at` is removed. */
+  async function stopLeader(): Promise<void> {
+    const { leader } = members[0]!.service.status();
+    const index = members.findIndex(({ service }) => service.status().self.name === leader);
+    at.splice(index, 1)[0]!.channel.close();
+    await time.advanceUntil(members.splice(index, 1)[0]!.close());
+    await advanceUntil(() => hasQuorum() && members[0]!.service.status().leader !== leader);
+  }
+
+  return { time, at, advanceUntil, stopLeader };
+}
+
+interface HttpRequest {
+  readonly method: string;
+  readonly body?: object;
+  readonly headers?: Readonly<Record<string, string>>;
+  /** The source address, in 127.0.0.0/8. */
+  readonly from?: string;
+}
+
+/** Returns the status of the response. `url` has no scheme. */
+export function send(url: string, { method, body, headers, from }: HttpRequest): Promise<number> {
+  const options = { method, headers, agent: false, localAddress: from };
+  return new Promise((resolve, reject) => {
+    request(`http://${url}`, options, (response) => {
+      text(response).then(() => resolve(response.statusCode!), reject);
+    })
+      .on('error', reject)
+      .end(body && JSON.stringify(body));
+  });
+}

@@ -1,0 +1,58 @@
+/** A member with its Consul door, asked as Consul's clients ask. */
+
+import type { Client } from '../../../../src/client/index.js';
+import type { Time } from '../../../../src/lib/environment.js';
+import { openConsulDoor } from '../../../../src/protocols/consul/server.js';
+import type { DoorOpener } from '../../../../src/server/protocol.js';
+import { connect } from '../../client.js';
+import { Harness } from '../grpc/harness.js';
+
+export interface Said {
+  readonly status: number;
+  readonly headers: Headers;
+  /** Of `X-Consul-Index`. */
+  readonly index: number;
+  // biome-ignore lint/suspicious/noExplicitAny: what a program sees that knows no types.
+  readonly body: any;
+}
+
+export class ConsulHarness {
+  readonly harness: Harness;
+  readonly base: string;
+  /** Of somebody who uses the SDK at the same member. */
+  readonly roll: Client;
+
+  private constructor(harness: Harness) {
+    this.harness = harness;
+    this.base = `http://${harness.member.doors[1]!.address}`;
+    this.roll = connect(harness.address);
+  }
+
+  /** `clientAddress`: where the member tells others that clients reach it. `checks`: where members may make them. */
+  static async start({
+    clientAddress = '127.0.0.1:2',
+    checks,
+    time,
+  }: {
+    readonly clientAddress?: string;
+    readonly checks?: string;
+    readonly time?: Time;
+  } = {}): Promise<ConsulHarness> {
+    const open: DoorOpener = (context) => openConsulDoor({ ...context, choices: { checks } });
+    return new ConsulHarness(await Harness.start({ further: [open], clientAddress, time }));
+  }
+
+  async stop(): Promise<void> {
+    await this.roll.close();
+    await this.harness.stop();
+  }
+
+  async ask(path: string, options: RequestInit = {}): Promise<Said> {
+    const response = await fetch(this.base + path, options);
+    const text = await response.text();
+    const { status, headers } = response;
+    const isJson = headers.get('content-type') === 'application/json';
+    const index = Number(headers.get('x-consul-index'));
+    return { status, headers, index, body: isJson ? JSON.parse(text) : text };
+  }
+}

@@ -1,0 +1,306 @@
+/** One real member with its gRPC door on loopback, and callers for it. */
+import { mkdtemp, readFile, rm, stat } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
+import type { ErrorDetail, StreamItem, StreamRequest } from '../../../../src/gen/index.js';
+import type { Time } from '../../../../src/lib/environment.js';
+import { systemTime } from '../../../../src/lib/time/system-clock.js';
+import { type Keepalive, openGrpcDoor } from '../../../../src/protocols/grpc/server.js';
+import { codec, ERROR_TRAILER, services } from '../../../../src/rpc/definitions.js';
+import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
+import { type RunningMember, startMember } from '../../../../src/server/main.js';
+import type { DoorOpener } from '../../../../src/server/protocol.js';
+import { FastForwardClock } from '../../fast-forward-clock.js';
+import { PATIENCE_MS } from '../../patience.js';
+
+const STEP_MS = 50;
+
+export const SILENT = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
+
+/** Its wall time follows the system clock until `start`, so the election leaves no clock skew. */
+class MemberClock extends FastForwardClock {
+  #wallOffsetMs: number | undefined;
+
+  override wallMs(): number {
+    if (this.#wallOffsetMs === undefined) return systemTime.wallMs();
+    return super.wallMs() + this.#wallOffsetMs;
+  }
+
+  /** From now on, `advance` moves wall time too. */
+  start(): void {
+    this.#wallOffsetMs = systemTime.wallMs() - super.wallMs();
+  }
+}
+
+export class Harness {
+  readonly member: RunningMember;
+  readonly address: string;
+  readonly client: Client;
+  readonly #directory: string;
+  readonly #time: Time;
+
+  private constructor(member: RunningMember, directory: string, time: Time) {
+    this.member = member;
+    this.address = member.doors[0]!.address;
+    this.client = new Client(this.address, credentials.createInsecure());
+    this.#directory = directory;
+    this.#time = time;
+  }
+
+  static async start(
+    options: {
+      readonly keepalive?: Keepalive;
+      readonly maxConnections?: number;
+      readonly further?: readonly DoorOpener[];
+      /** Where it tells others that clients reach it. */
+      readonly clientAddress?: string;
+      /** Defaults to a fast-forward clock. Pass `systemTime` for the system clock. */
+      readonly time?: Time | undefined;
+    } = {},
+  ): Promise<Harness> {
+    const time = options.time ?? new MemberClock();
+    const directory = await mkdtemp(join(tmpdir(), 'rollcall-grpc-'));
+    const member = await startMember({
+      name: 'a',
+      dataDir: directory,
+      initialMembers: [{ name: 'a', peerAddress: '127.0.0.1:1' }],
+      peerListen: '127.0.0.1:0',
+      clientAddress: options.clientAddress ?? '127.0.0.1:2',
+      httpAddress: '127.0.0.1:3',
+      logger: SILENT,
+      time,
+      doors: [
+        { listen: '127.0.0.1:0', open: (context) => openGrpcDoor(context, options.keepalive) },
+        ...(options.further ?? []).map((open) => ({ listen: '127.0.0.1:0', open })),
+      ],
+      ...(options.maxConnections === undefined ? {} : { maxConnections: options.maxConnections }),
+    });
+    const harness = new Harness(member, directory, time);
+    const hasQuorum = () => member.service.status().hasQuorum;
+    await (time instanceof FastForwardClock
+      ? harness.advanceUntil(hasQuorum)
+      : eventually(hasQuorum));
+    if (time instanceof MemberClock) time.start();
+    return harness;
+  }
+
+  /** The member's clock. The default one agrees with `Date.now()` until a test advances it. */
+  get time(): FastForwardClock {
+    if (this.#time instanceof FastForwardClock) return this.#time;
+    throw new Error('the member was started with a clock that cannot be advanced');
+  }
+
+  /** Advances the clock in steps until the condition holds. */
+  async advanceUntil(isTrue: () => boolean | Promise<boolean>): Promise<void> {
+    const deadline = performance.now() + PATIENCE_MS;
+    while (!(await isTrue())) {
+      if (performance.now() > deadline) throw new Error(`never: ${isTrue}`);
+      await this.time.advance(STEP_MS);
+    }
+  }
+
+  /** Of the data directory. */
+  file(name: string): Promise<string> {
+    return readFile(join(this.#directory, name), 'utf8');
+  }
+
+  async modeOf(name: string): Promise<number> {
+    return (await stat(join(this.#directory, name))).mode;
+  }
+
+  async stop(): Promise<void> {
+    this.client.close();
+    const closed = this.member.close();
+    await (this.#time instanceof FastForwardClock ? this.#time.advanceUntil(closed) : closed);
+    await rm(this.#directory, { recursive: true });
+  }
+
+  call<Req, Res>(
+    method: Method<Req, Res>,
+    message: Buffer | Outgoing<Req>,
+    headers: Headers = {},
+  ): Promise<Res> {
+    return callOn(this.client, method, message, headers);
+  }
+
+  /** A server-streaming call as a queue. */
+  follow<Req, Res>(
+    method: Method<Req, Res>,
+    message: Outgoing<Req>,
+    headers: Headers = {},
+  ): Incoming<Res> {
+    const { path, requestSerialize, responseDeserialize } = method;
+    const call = this.client.makeServerStreamRequest(
+      path,
+      requestSerialize,
+      responseDeserialize,
+      message,
+      metadataOf(headers),
+    );
+    return new Incoming(call as never);
+  }
+
+  stream(client = this.client, headers: Headers = {}): Talk {
+    const { path, requestSerialize, responseDeserialize } = services.Sessions.Stream;
+    const call = client.makeBidiStreamRequest(
+      path,
+      requestSerialize,
+      responseDeserialize,
+      metadataOf(headers),
+    );
+    return new Talk(call as never);
+  }
+}
+
+type Headers = Readonly<Record<string, string>>;
+
+function metadataOf(headers: Headers): Metadata {
+  const metadata = new Metadata();
+  for (const [name, value] of Object.entries(headers)) metadata.set(name, value);
+  return metadata;
+}
+
+export function callOn<Req, Res>(
+  client: Client,
+  { path, requestSerialize, responseDeserialize }: Method<Req, Res>,
+  message: Buffer | Outgoing<Req>,
+  headers: Headers = {},
+): Promise<Res> {
+  const options = { deadline: Date.now() + PATIENCE_MS };
+  return new Promise((resolve, reject) => {
+    client.makeUnaryRequest(
+      path,
+      requestSerialize,
+      responseDeserialize,
+      message,
+      metadataOf(headers),
+      options,
+      (error, value) => (error ? reject(failureOf(error)) : resolve(value!)),
+    );
+  });
+}
+
+export interface CallFailure {
+  readonly code: number;
+  readonly details: string;
+  readonly detail: ErrorDetail | undefined;
+}
+
+function failureOf(error: ServiceError): CallFailure {
+  const [bytes] = error.metadata.get(ERROR_TRAILER);
+  const detail = bytes === undefined ? undefined : codec('ErrorDetail').decode(bytes as Buffer);
+  return { code: error.code, details: error.details, detail };
+}
+
+interface Readable {
+  on(event: 'data', take: (message: never) => void): unknown;
+  on(event: 'error', take: (error: ServiceError) => void): unknown;
+  on(event: 'end', take: () => void): unknown;
+  cancel(): void;
+  pause(): unknown;
+  resume(): unknown;
+}
+
+export class Incoming<Message> {
+  readonly received: Message[] = [];
+  failure: CallFailure | undefined;
+  isEnded = false;
+  readonly #call: Readable;
+  #wake: () => void = () => {};
+
+  constructor(call: Readable) {
+    this.#call = call;
+    call.on('data', (message) => {
+      this.received.push(message);
+      this.#wake();
+    });
+    call.on('error', (error) => {
+      this.failure = failureOf(error);
+      this.#wake();
+    });
+    call.on('end', () => {
+      this.isEnded = true;
+      this.#wake();
+    });
+  }
+
+  /** Takes the first message that fits, dropping those before it. */
+  async next(fits: (message: Message) => boolean = () => true): Promise<Message> {
+    for (;;) {
+      while (this.received.length > 0) {
+        const message = this.received.shift()!;
+        if (fits(message)) return message;
+      }
+      if (this.failure !== undefined) throw this.failure;
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+    }
+  }
+
+  /** Reads nothing more until `resume`: a slow client. */
+  pause(): void {
+    this.#call.pause();
+  }
+
+  resume(): void {
+    this.#call.resume();
+  }
+
+  async end(): Promise<CallFailure | undefined> {
+    await eventually(() => this.isEnded || this.failure !== undefined);
+    return this.failure;
+  }
+
+  cancel(): void {
+    this.#call.cancel();
+  }
+}
+
+interface DuplexCall extends Readable {
+  write(message: Buffer | Outgoing<StreamRequest>): boolean;
+  end(): void;
+}
+
+/** A session stream: items one by one. */
+export class Talk {
+  readonly items: Incoming<StreamItem>;
+  readonly #call: DuplexCall;
+
+  constructor(call: DuplexCall) {
+    this.#call = call;
+    this.items = new Incoming(call);
+    const { received } = this.items;
+    const push = received.push.bind(received);
+    received.push = (...frames) => {
+      const flat = frames.flatMap((frame) => (frame as unknown as { items: StreamItem[] }).items);
+      return push(...flat);
+    };
+  }
+
+  send(message: Buffer | Outgoing<StreamRequest>): void {
+    this.#call.write(message);
+  }
+
+  async response(id: number) {
+    const item = await this.items.next((each) => each.response?.id === id);
+    return item.response!;
+  }
+
+  end(): void {
+    this.#call.end();
+  }
+
+  cancel(): void {
+    this.#call.cancel();
+  }
+}
+
+export async function eventually(isTrue: () => boolean): Promise<void> {
+  const deadline = performance.now() + PATIENCE_MS;
+  while (!isTrue()) {
+    if (performance.now() > deadline) throw new Error(`never: ${isTrue}`);
+    await new Promise((resolve) => setTimeout(resolve, 5));
+  }
+}

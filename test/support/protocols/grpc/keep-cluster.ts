@@ -1,0 +1,44 @@
+/** A cluster of three members, with a gRPC client for each, for the tests of `Catalog.Keep`. */
+import { Client, credentials } from '@grpc/grpc-js';
+import { afterAll, beforeAll } from 'vitest';
+import { services } from '../../../../src/rpc/definitions.js';
+import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
+import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
+import { until } from '../../drill.js';
+import { callOn } from './harness.js';
+
+const { Catalog } = services;
+export const TTL_MS = 2_000;
+export const WEB = { service: 'web', id: 'a', address: '10.0.0.1', port: 80, ttlMs: TTL_MS };
+/** Members keep servers that fall silent together with others: only those that a test is about may end. */
+export const LASTING = { ...WEB, ttlMs: 600_000 };
+
+/** Starts the cluster before the tests of a file and closes it after them. */
+export function useKeepCluster() {
+  let cluster: TestCluster;
+  const callers: Client[] = [];
+  beforeAll(async () => {
+    cluster = await startTestCluster();
+    callers.push(...cluster.endpoints.map((at) => new Client(at, credentials.createInsecure())));
+  });
+  afterAll(async () => {
+    for (const caller of callers) caller.close();
+    await cluster.close();
+  });
+
+  let turn = 0;
+  /** Calls the members in round-robin order. */
+  function call<Req, Res>(method: Method<Req, Res>, message: Outgoing<Req>): Promise<Res> {
+    return callOn(callers[turn++ % callers.length]!, method, message);
+  }
+
+  const instancesOf = async (service: string) =>
+    (await call(Catalog.Instances, { service })).instances;
+
+  function departureOf(service: string) {
+    const look = async () => (await call(Catalog.Departures, { service })).departures.at(-1);
+    return until(look, `it left ${service}`);
+  }
+
+  return { cluster: () => cluster, callers, call, instancesOf, departureOf };
+}

@@ -1,0 +1,40 @@
+import { describe, expect, it } from 'vitest';
+import { Strangers } from '../../../src/admission/unauthorized-connections.js';
+
+function strangersOf(...places: readonly string[]): Strangers<string> {
+  const strangers = new Strangers<string>();
+  places.forEach((place, i) => void strangers.add(place, `${place}${i}`));
+  return strangers;
+}
+
+const takeAll = (strangers: Strangers<string>, count: number) =>
+  Array.from({ length: count }, () => strangers.takeOldest());
+
+describe('who gives way', () => {
+  it('is the oldest of the place that has most', () => {
+    expect(takeAll(strangersOf('a', 'b', 'b', 'a', 'b'), 2)).toEqual(['b1', 'b2']);
+  });
+
+  it('is never somebody of a small place while a flood comes from another', () => {
+    const strangers = strangersOf('small', ...Array.from({ length: 100 }, () => 'flood'));
+    for (let i = 0; i < 10_000; i++) {
+      strangers.add('flood', `more${i}`);
+      expect(strangers.takeOldest()).not.toBe('small0');
+    }
+  });
+
+  it('is nobody who has gone, or has become known', () => {
+    const strangers = strangersOf('a', 'a', 'b');
+    strangers.delete('a', 'a0');
+    strangers.delete('a', 'a0');
+    expect(takeAll(strangers, 3)).toEqual(['a1', 'b2', undefined]);
+  });
+
+  it('follows a flood that moves to another place, after some time', () => {
+    const strangers = strangersOf(...Array.from({ length: 200 }, () => 'first'));
+    for (let i = 0; i < 300; i++) strangers.add('second', `second${i}`);
+    // Of 200 and 300 some 75 are left each.
+    const gone = takeAll(strangers, 350).filter((one) => one?.startsWith('second'));
+    expect(Math.abs(gone.length - 225)).toBeLessThan(64);
+  });
+});

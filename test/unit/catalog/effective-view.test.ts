@@ -1,0 +1,191 @@
+/** A client that applies the changes between views has the effective instances, for few events. */
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import type { RollChange } from '../../../src/catalog/changes.js';
+import {
+  changesBetween,
+  type EffectiveView,
+  effectiveView,
+} from '../../../src/catalog/effective-view.js';
+import { passes } from '../../../src/catalog/filter.js';
+import { effectiveInstances, receivesTraffic } from '../../../src/catalog/routing.js';
+import { SILENT } from '../../../src/catalog/service-view.js';
+import { fieldsOf, splitOf } from '../../../src/catalog/split.js';
+import { asRevision } from '../../../src/model/ids.js';
+import type { Instance, InstanceFilter } from '../../../src/model/instance.js';
+import { instance } from '../../support/instance.js';
+
+class Service {
+  instances: readonly Instance[] = [];
+  settings = SILENT;
+  changed = 1;
+  readonly leaves: RollChange[] = [];
+
+  put(id: string, version: string, fields: Partial<Instance> = {}): void {
+    const revision = asRevision(++this.changed);
+    const before = this.instances.find((each) => each.id === id);
+    const createRevision = before?.createRevision ?? revision;
+    const now = instance({ id, tags: { version }, revision, createRevision, ...fields });
+    this.instances = before
+      ? this.instances.map((each) => (each === before ? now : each))
+      : [...this.instances, now];
+  }
+
+  remove(id: string): void {
+    const revision = ++this.changed;
+    for (const left of this.instances.filter((each) => each.id === id))
+      this.leaves.push({ type: 'leave', instance: left, revision, reason: 'closed' });
+    this.instances = this.instances.filter((each) => each.id !== id);
+  }
+
+  split(weight: number | undefined): void {
+    const split = { tag: 'version', value: '8', weight: weight ?? 0, seed: 'x' };
+    this.settings = { ...SILENT, fields: weight === undefined ? {} : fieldsOf(split) };
+    this.instances = [...this.instances];
+    this.changed++;
+  }
+}
+
+/** Keeps a map of instances, as the simplest subscriber does. */
+class Client {
+  readonly instances: Map<string, Instance>;
+  readonly #service: Service;
+  readonly #filter: InstanceFilter | undefined;
+  #view: EffectiveView;
+
+  constructor(service: Service, filter?: InstanceFilter) {
+    this.#service = service;
+    this.#filter = filter;
+    this.#view = effectiveView(service, filter);
+    this.instances = new Map(this.#view.instances.map((each) => [each.id, each]));
+  }
+
+  read(): readonly RollChange[] {
+    const from = this.#view;
+    this.#view = effectiveView(this.#service, this.#filter, from);
+    const missed = this.#service.leaves.filter(({ revision }) => revision > from.changed);
+    const changes = changesBetween(from, this.#view, { service: this.#service, missed });
+    for (const { type, instance: changed } of changes) {
+      expect(this.instances.has(changed.id)).toBe(type !== 'join');
+      if (type === 'leave') this.instances.delete(changed.id);
+      else this.instances.set(changed.id, changed);
+    }
+    return changes;
+  }
+
+  expectEffective(): void {
+    const matching = this.#service.instances.filter((each) => passes(each, this.#filter));
+    const exact = effectiveInstances(matching, splitOf(this.#service.settings));
+    const held = [...this.instances.values()];
+    expect(outline(held)).toEqual(outline(exact));
+    for (const version of ['7', '8']) {
+      const target = shareOf(exact, version);
+      expect(Math.abs(shareOf(held, version) - target)).toBeLessThanOrEqual(0.020_001 * target);
+    }
+  }
+}
+
+function outline(instances: readonly Instance[]): string[] {
+  return instances.map((it) => `${it.id} ${it.revision} ${it.state} ${it.weight > 0}`).sort();
+}
+
+function shareOf(instances: readonly Instance[], version: string): number {
+  const endpoints = instances.filter(receivesTraffic);
+  const sum = (some: readonly Instance[]) => some.reduce((all, { weight }) => all + weight, 0);
+  return sum(endpoints.filter(({ tags }) => tags.version === version)) / (sum(endpoints) || 1);
+}
+
+function serviceOf(old: number, fresh: number, percent: number): Service {
+  const service = new Service();
+  for (let i = 0; i < old + fresh; i++) service.put(`i${i}`, i < old ? '7' : '8');
+  service.split(percent);
+  return service;
+}
+
+const step = fc.record({
+  action: fc.constantFrom('put', 'put', 'put', 'put', 'remove', 'remove', 'split'),
+  id: fc.nat(11).map((n) => `i${n}`),
+  version: fc.constantFrom('7', '8'),
+  fields: fc.record({
+    weight: fc.constantFrom(0, 1, 100, 100, 101, 50_000),
+    state: fc.constantFrom('UP' as const, 'UP' as const, 'UP' as const, 'DRAINING' as const),
+    zone: fc.constantFrom('a', 'a', 'b'),
+  }),
+  isRestored: fc.nat(5).map((n) => n === 0),
+  percent: fc.constantFrom(undefined, 0, 0.01, 5, 5, 50, 50, 100),
+  slowReads: fc.nat(3).map((n) => n === 0),
+});
+
+test('clients of any speed and filter hold the effective instances, with shares within 2 %', () => {
+  const filters = fc.constantFrom(undefined, { zone: 'a' });
+  const steps = fc.array(step, { maxLength: 60, size: 'max' });
+  fc.assert(
+    fc.property(filters, steps, (filter, all) => {
+      const service = serviceOf(3, 2, 5);
+      const [slow, fast] = [new Client(service, filter), new Client(service, filter)];
+      for (const { action, id, version, fields, isRestored, percent, slowReads } of all) {
+        const marks = isRestored ? ({ suspect: true, restored: true } as const) : {};
+        if (action === 'put') service.put(id, version, { ...fields, ...marks });
+        else if (action === 'remove') service.remove(id);
+        else service.split(percent);
+        for (const client of slowReads ? [slow, fast] : [fast]) {
+          client.read();
+          client.expectEffective();
+        }
+      }
+    }),
+  );
+});
+
+test.each([
+  { old: 475, fresh: 25, percent: 5, joining: '7', max: 400 },
+  { old: 475, fresh: 25, percent: 5, joining: '8', max: 4_500 },
+  { old: 250, fresh: 250, percent: 50, joining: '8', max: 2_300 },
+])('100 joins of version $joining into $old + $fresh send at most $max instances', (shape) => {
+  const service = serviceOf(shape.old, shape.fresh, shape.percent);
+  const client = new Client(service);
+  let sent = 0;
+  for (let i = 0; i < 100; i++) {
+    service.put(`joined${i}`, shape.joining);
+    const changes = client.read();
+    expect(client.instances.has(`joined${i}`)).toBe(true);
+    sent += changes.length;
+  }
+  client.expectEffective();
+  expect(sent).toBeLessThanOrEqual(shape.max);
+});
+
+test('a change of the split is sent even if it is within the tolerance', () => {
+  const service = serviceOf(1, 1, 50);
+  const client = new Client(service);
+  service.split(50.1);
+  client.read();
+  expect(shareOf([...client.instances.values()], '8')).toBeCloseTo(0.501, 4);
+});
+
+test('an instance leaves with its own reason, or as filtered if its side is idle', () => {
+  const service = serviceOf(1, 2, 50);
+  const client = new Client(service);
+  service.remove('i1');
+  service.split(0);
+  expect(client.read()).toMatchObject([
+    { type: 'leave', instance: { id: 'i1' }, reason: 'closed' },
+    { type: 'leave', instance: { id: 'i2' }, reason: 'filtered' },
+    { type: 'change', instance: { id: 'i0', weight: 100 } },
+  ]);
+});
+
+test('an instance leaves as unknown if its departure is no longer kept', () => {
+  const service = serviceOf(2, 0, 50);
+  const client = new Client(service);
+  service.remove('i1');
+  service.leaves.length = 0;
+  expect(client.read()).toMatchObject([{ type: 'leave', reason: 'unknown' }]);
+});
+
+test('clients with the same filter share one list of changes', () => {
+  const service = serviceOf(2, 2, 5);
+  const [a, b] = [new Client(service, { states: ['UP'] }), new Client(service, { states: ['UP'] })];
+  service.put('joined', '8');
+  expect(a.read()).toBe(b.read());
+});

@@ -1,0 +1,239 @@
+/** Goal: a good version gets all users, a bad one none, and a model of thousands of rollouts mistakes hardly any good one. */
+import { expect, test } from 'vitest';
+import {
+  describeStep,
+  isOver,
+  nextOf,
+  rolloutFields,
+  rolloutOf,
+  stepStatus,
+  type Verification,
+} from '../../../src/catalog/rollout.js';
+import { updateBaseline } from '../../../src/catalog/rollout-baseline.js';
+import { settingsProblem } from '../../../src/codec/settings.js';
+import type { CallCounts, SideCalls } from '../../../src/model/call-stats.js';
+import type { Rollout } from '../../../src/model/rollout.js';
+import { NO_SETTINGS } from '../../../src/model/settings.js';
+import { mentioning } from '../../support/errors.js';
+import { CORRECT, FAULTY, simulate } from '../../support/rollout-model.js';
+import { baseline, calls, EVERY_MS, reportsOf, START } from '../../support/rollouts.js';
+import { seeded } from '../client/balancers/support.js';
+
+const NOTHING: CallCounts = { requests: 0, failures: 0 };
+
+const reportOf = (old: CallCounts, fresh: CallCounts) => ({
+  who: 1,
+  old: calls(old.requests, old),
+  new: calls(fresh.requests, fresh),
+});
+
+function next(
+  rollout: Rollout,
+  fresh: CallCounts,
+  { old = { requests: 9_000, failures: 9 }, forMs = EVERY_MS } = {},
+) {
+  return nextOf(rollout, { reports: [reportOf(old, fresh)], forMs, now: 1_700_000_600_000 });
+}
+
+test('it goes on after its time, when enough has been seen of this very step, and is judged at 100 as well', () => {
+  const enough = { requests: 500, failures: 0 };
+  expect(next(START, { requests: 499, failures: 0 })).toBeUndefined();
+  expect(next(START, enough, { forMs: EVERY_MS - 1 })).toBeUndefined();
+  expect(next({ ...START, state: 'paused' }, enough)).toBeUndefined();
+  const weights: number[] = [];
+  let rollout: Rollout = START;
+  while (!isOver(rollout)) {
+    weights.push(rollout.split.weight);
+    rollout = next(rollout, enough)!;
+  }
+  expect(weights).toEqual([1, 5, 25, 100]);
+  expect(rollout).toMatchObject({ state: 'done', split: { weight: 100, seed: 'x' } });
+  const [requests, failures] = [10_000 + 3 * 9_000, 10 + 3 * 9];
+  expect(rollout.usual.shared).toEqual({ requests, failures, clientErrors: 0, medianMs: 10 });
+});
+
+test.each(['running', 'paused'] as const)(
+  'while it is %s, at any step and at once, it returns from a version that fails',
+  (state) => {
+    for (const weight of START.steps) {
+      const at = { ...START, state, split: { ...START.split, weight } };
+      const old = weight === 100 ? NOTHING : undefined;
+      expect(next(at, { requests: 100, failures: 5 }, { old, forMs: 1 })).toMatchObject({
+        state: 'returned',
+        split: { weight: 0 },
+        why: expect.stringMatching(/\b5\b.*\b100\b.*\b5 ?%/),
+      });
+    }
+  },
+);
+
+test('the last step is held against what no identity has said alone of the old version', () => {
+  const well = { old: calls(9_000, { failures: 9 }), new: calls(900) };
+  const broken = { old: calls(90_000, { failures: 90_000 }), new: calls(0) };
+  const at = { ...START, split: { ...START.split, weight: 25 } };
+  const reports = reportsOf([well, well, broken]);
+  const last = nextOf(at, { reports, forMs: EVERY_MS, now: 1_700_000_600_000 })!;
+  expect(last.split.weight).toBe(100);
+  const failing = [{ who: 99, old: calls(0), new: calls(1_000, { failures: 100 }) }];
+  expect(nextOf(last, { reports: failing, forMs: EVERY_MS, now: 0 })).toMatchObject({
+    state: 'returned',
+  });
+});
+
+test('the reason for a rollback at 100 % names the metric, and both 4xx shares and medians', () => {
+  const reports = reportsOf([
+    { old: calls(0), new: calls(1_000, { clientErrors: 50, ms: 1_500 }) },
+  ]);
+  expect(nextOf(START, { reports, forMs: EVERY_MS, now: 0 })?.why).toMatchInlineSnapshot(
+    `"it is slower: 0 of 1000 calls failed (0 %), 5 % 4xx, median 1500 ms; old version before this step: 10 of 10000 calls failed (0.1 %), 0 % 4xx, median 10 ms"`,
+  );
+});
+
+test('the status says what blocks a promotion', () => {
+  const lines = (sides: readonly SideCalls[], forMs = EVERY_MS, hasInstances = true) =>
+    describeStep(stepStatus(START, { reports: reportsOf(sides), forMs, hasInstances }));
+  const calm = { old: calls(9_000), new: calls(300) };
+  const objector = { old: calls(9_000), new: calls(300, { clientErrors: 300 }) };
+  expect(lines([calm, calm, objector])).toMatchInlineSnapshot(`
+    [
+      "new version: 0 of 900 calls failed (0 %), 33 % 4xx, median 10 ms",
+      "old version: 0 of 27000 calls failed (0 %), 0 % 4xx, median 10 ms",
+      "promotion waits: the new version returns more 4xx according to 1 of 3 identities, which is not enough for a rollback yet",
+    ]
+  `);
+  expect(lines([calm, calm]).slice(2)).toEqual([]);
+  expect(lines([]).slice(2)).toEqual([mentioning('report')]);
+  expect(lines([calm], EVERY_MS - 7_000, false).slice(2)).toEqual([
+    mentioning('300', '500'),
+    mentioning('UP'),
+    mentioning('7 s'),
+  ]);
+});
+
+test('verification replaces reports only where no caller reports, and never outweighs them', () => {
+  const verified = { ...START, requiresVerify: true };
+  const weight = (
+    fresh: SideCalls['new'] | undefined,
+    verification: Verification | undefined,
+    { rollout = verified, forMs = EVERY_MS } = {},
+  ) => {
+    const reports = reportsOf(fresh === undefined ? [] : [{ old: calls(9_000), new: fresh }]);
+    return (nextOf(rollout, { reports, forMs, now: 0, verification }) ?? rollout).split.weight;
+  };
+  expect(weight(undefined, 'passed')).toBe(5);
+  expect(weight(undefined, 'passed', { forMs: EVERY_MS - 1 })).toBe(1);
+  expect(weight(undefined, 'passed', { rollout: { ...verified, state: 'paused' } })).toBe(1);
+  expect(weight(undefined, undefined)).toBe(1);
+  expect(weight(calls(500), undefined)).toBe(1);
+  expect(weight(calls(500), 'passed')).toBe(5);
+  expect(weight(calls(499), 'passed')).toBe(1);
+  expect(weight(calls(500), { failure: 'exit 1' }, { forMs: 1 })).toBe(0);
+  expect(weight(calls(500, { failures: 50 }), 'passed')).toBe(0);
+  const withCallers = { ...verified, everyMs: 1, usual: baseline(10_000, {}, 1) };
+  expect(weight(undefined, 'passed', { rollout: withCallers, forMs: 5_000 })).toBe(1);
+});
+
+test('the baseline of many identities with extreme values fits in the settings', () => {
+  const sides = Array.from({ length: 1_000 }, () => ({
+    old: calls(1e9, { ms: 9e12 }),
+    new: calls(0),
+  }));
+  const fields = rolloutFields({
+    ...START,
+    usual: updateBaseline(START.usual, reportsOf(sides), 1_000),
+  });
+  expect(settingsProblem({ ...NO_SETTINGS, fields })).toBeUndefined();
+  expect(fields['rollout.usual']!.length).toBeLessThan(4_096);
+});
+
+test('where it stands is read from the settings as it was written, and is over when another split was set by hand', () => {
+  const why = 'a reason, with = and / and "';
+  const other: Rollout = {
+    ...START,
+    state: 'returned',
+    why,
+    usual: updateBaseline(
+      START.usual,
+      [{ who: 2 ** 32 - 1, old: calls(900, { clientErrors: 7, ms: 2.5 }) }],
+      3,
+    ),
+    limits: { latencyRatio: 'off', latencyIncreaseMs: 0, clientErrorPoints: 2.5 },
+    requiresVerify: true,
+  };
+  for (const rollout of [START, other]) {
+    const fields = rolloutFields(rollout);
+    expect(settingsProblem({ ...NO_SETTINGS, fields })).toBeUndefined();
+    expect(rolloutOf({ fields })).toEqual(rollout);
+    expect(rolloutOf({ fields: { ...fields, 'split.weight': '7' } })).toBeUndefined();
+    expect(rolloutOf({ fields: { ...fields, 'rollout.state': 'well' } })).toBeUndefined();
+  }
+  expect(rolloutOf({ fields: {} })).toBeUndefined();
+});
+
+const RUNS = 5_000;
+const PER_SECOND = 10;
+
+type Draw = () => number;
+interface Shares {
+  readonly old: number;
+  readonly new: number;
+}
+
+/** Answers up to the next failure, where this share of them fails. */
+function answersTo(share: number, draw: Draw): number {
+  return 1 + Math.floor(Math.log(1 - draw()) / Math.log(1 - share));
+}
+
+/** One step: looked at after each failure of the new version, since good answers make nobody suspicious, and when its time is up. */
+function stepOn(rollout: Rollout, shares: Shares, draw: Draw): Rollout {
+  const { weight } = rollout.split;
+  const newPerMs = (PER_SECOND * weight) / 100 / 1_000;
+  const oldPerNew = (100 - weight) / weight;
+  let last = Math.max(500, Math.ceil(EVERY_MS * newPerMs));
+  let [answers, newFailures, oldFailures] = [0, 0, 0];
+  for (let oldFailsAt = answersTo(shares.old, draw); ; ) {
+    const to = answers + answersTo(shares.new, draw);
+    answers = Math.min(to, last);
+    if (to <= last) newFailures++;
+    const oldAnswers = Math.floor(answers * oldPerNew);
+    for (; oldFailsAt <= oldAnswers; oldFailsAt += answersTo(shares.old, draw)) oldFailures++;
+    const old = { requests: oldAnswers, failures: oldFailures };
+    const fresh = { requests: answers, failures: newFailures };
+    const forMs = answers / newPerMs;
+    const written = nextOf(rollout, { reports: [reportOf(old, fresh)], forMs, now: 0 });
+    if (written !== undefined) return written;
+    if (to < last) continue;
+    // A version that looks bad stays at its step, and receives further requests.
+    if (last > 1e6) throw new Error(`${newFailures} of ${answers} decide nothing`);
+    last += 500;
+  }
+}
+
+function endOf(shares: Shares, draw: Draw): Rollout['state'] {
+  let rollout: Rollout = { ...START, usual: baseline(900_000, { failures: 900_000 * shares.old }) };
+  while (!isOver(rollout)) rollout = stepOn(rollout, shares, draw);
+  return rollout.state;
+}
+
+test.each([0.001, 0.01])(
+  'of 5000 rollouts of a version that is as good as the old one, which fails %d of its calls, at most ten return',
+  (share) => {
+    const random = seeded();
+    const draw = () => random.below(2 ** 32) / 2 ** 32;
+    const ends = Array.from({ length: RUNS }, () => endOf({ old: share, new: share }, draw));
+    expect(ends.filter((end) => end === 'returned').length).toBeLessThanOrEqual(10);
+    const bad = Array.from({ length: 200 }, () => endOf({ old: share, new: share + 0.05 }, draw));
+    expect(new Set(bad)).toEqual(new Set(['returned']));
+  },
+);
+
+// `node test/tools/drill.mjs simulation/rollouts` runs this model at full length.
+test.each(CORRECT)('a correct version (%s) is not rolled back in the traffic model', (scenario) => {
+  const { promoted, rolledBack } = simulate(scenario, 10, 1);
+  expect(rolledBack).toBe(0);
+  expect(promoted).toBeGreaterThanOrEqual(5);
+});
+
+test.each(FAULTY)('a faulty version (%s) is rolled back in the traffic model', (scenario) => {
+  expect(simulate(scenario, 10, 1).rolledBack).toBe(10);
+});

@@ -1,0 +1,168 @@
+/** The routing rule: which instances receive traffic, and with which weights. */
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import {
+  effectiveEndpoints,
+  effectiveInstances,
+  effectiveInstancesOf,
+  endpointsForKey,
+  needsRouting,
+  route,
+} from '../../../src/catalog/routing.js';
+import { SILENT } from '../../../src/catalog/service-view.js';
+import { fieldsOf, isInShare, isOfNew } from '../../../src/catalog/split.js';
+import { INSTANCE_STATES, type Instance } from '../../../src/model/instance.js';
+import type { Split } from '../../../src/model/split.js';
+import { instance } from '../../support/instance.js';
+
+const at = (weight: number): Split => ({ tag: 'version', value: '8', weight, seed: 'monday' });
+const ids = (instances: readonly Instance[]) => instances.map(({ id }) => id);
+const weights = (instances: readonly Instance[]) => instances.map(({ weight }) => weight);
+const FORMATS = [{}, { maxWeight: 'none' }] as const;
+const RESTORED = { suspect: true, restored: true } as const;
+
+function side(version: string, count: number, fields: Partial<Instance> = {}): Instance[] {
+  return Array.from({ length: count }, (_, i) =>
+    instance({ id: `v${version}-${i}`, tags: { version }, ...fields }),
+  );
+}
+
+function percentNew(instances: readonly Instance[]): number {
+  const sum = (some: readonly Instance[]) => weights(some).reduce((a, b) => a + b, 0);
+  return (sum(instances.filter((each) => isOfNew(each, at(0)))) / sum(instances)) * 100;
+}
+
+const anyService = fc
+  .array(
+    fc.record({
+      state: fc.constantFrom('UP' as const, 'UP' as const, ...INSTANCE_STATES),
+      weight: fc.constantFrom(0, 1, 100, 5_000),
+      tags: fc.record({ version: fc.constantFrom('7', '8') }),
+      marks: fc.constantFrom<Partial<Instance>>({}, {}, { suspect: true }, RESTORED),
+    }),
+  )
+  .map((all) => all.map(({ marks, ...rest }, i) => instance({ ...rest, ...marks, id: `i${i}` })));
+const anySplit = fc.option(fc.constantFrom(0, 0.01, 5, 50, 100).map(at), { nil: undefined });
+
+describe('any service', () => {
+  test('has endpoints exactly when an instance is in state UP, and only such endpoints', () => {
+    fc.assert(
+      fc.property(anyService, anySplit, fc.constantFrom(...FORMATS), (all, split, format) => {
+        const endpoints = effectiveEndpoints(all, split, format);
+        const up = all.filter(({ state }) => state === 'UP');
+        expect(endpoints.length > 0).toBe(up.length > 0);
+        expect(ids(up)).toEqual(expect.arrayContaining(ids(endpoints)));
+      }),
+    );
+  });
+
+  test('has the endpoints of route, in order, with integer weights up to the maximum', () => {
+    fc.assert(
+      fc.property(anyService, anySplit, (all, split) => {
+        const endpoints = effectiveEndpoints(all, split, { maxWeight: 5_000 });
+        expect(ids(endpoints)).toEqual(ids(route(all, split).endpoints));
+        expect(weights(endpoints).filter((w) => !Number.isInteger(w) || w > 5_000)).toEqual([]);
+      }),
+    );
+  });
+
+  test('is unchanged without a split if no instance needs routing', () => {
+    fc.assert(
+      fc.property(anyService, (all) => {
+        const plain = all.filter((each) => !needsRouting(each));
+        expect(effectiveInstances(plain, undefined)).toEqual(plain);
+      }),
+    );
+  });
+});
+
+describe('without a split', () => {
+  test('an instance with weight 0 gets no traffic while another has a weight', () => {
+    const all = [...side('7', 1, { weight: 0 }), ...side('8', 1)];
+    expect(ids(effectiveEndpoints(all, undefined))).toEqual(['v8-0']);
+  });
+
+  test('instances that all have weight 0 get equal shares', () => {
+    const all = [...side('7', 2, { weight: 0 }), ...side('8', 1, { state: 'DRAINING' })];
+    expect(weights(effectiveEndpoints(all, undefined))).toEqual([1, 1]);
+  });
+
+  test('restored instances get traffic until half of the instances have registered again', () => {
+    const weightsWith = (current: number) =>
+      weights(effectiveInstances([...side('7', 2, RESTORED), ...side('8', current)], undefined));
+    expect(weightsWith(1)).toEqual([100, 100, 100]);
+    expect(weightsWith(2)).toEqual([0, 0, 100, 100]);
+  });
+});
+
+describe('under a split', () => {
+  test('the weights give each side its share, whatever the registered weights', () => {
+    const percent = fc.integer({ min: 1, max: 9_999 }).map((hundredths) => hundredths / 100);
+    const count = fc.integer({ min: 1, max: 30 });
+    const weight = fc.integer({ min: 1, max: 1_000 });
+    fc.assert(
+      fc.property(percent, count, count, weight, weight, (share, old, fresh, a, b) => {
+        const all = [...side('7', old, { weight: a }), ...side('8', fresh, { weight: b })];
+        const actual = percentNew(effectiveEndpoints(all, at(share)));
+        expect(Math.abs(actual - share)).toBeLessThan(0.05);
+      }),
+    );
+  });
+
+  test.each(['DRAINING', 'STARTING'] as const)('a heavy %s instance changes no share', (state) => {
+    const all = [...side('7', 1), ...side('8', 1), ...side('6', 1, { state, weight: 1_000_000 })];
+    const endpoints = effectiveEndpoints(all, at(1));
+    expect(Math.max(...weights(endpoints))).toBe(65_535);
+    expect(percentNew(endpoints)).toBeCloseTo(1, 1);
+  });
+
+  test('a side whose weights are all 0 gets no traffic while the other has weight', () => {
+    const all = [...side('7', 2), ...side('8', 2, { weight: 0 })];
+    expect(percentNew(effectiveEndpoints(all, at(50)))).toBe(0);
+  });
+
+  test('a protocol without weights gets the new side once its share reaches its fraction', () => {
+    const [old, fresh] = [side('7', 18), side('8', 2)];
+    const all = [...old, ...fresh];
+    const listAt = (share: number) => effectiveInstances(all, at(share), { maxWeight: 'none' });
+    expect([9.99, 10, 99.99, 100].map(listAt)).toEqual([old, all, all, fresh]);
+  });
+
+  test.each(FORMATS)('0 and 100 percent select one side (%o)', (format) => {
+    const [old, fresh] = [side('7', 3), side('8', 2)];
+    expect(effectiveInstances([...old, ...fresh], at(0), format)).toEqual(old);
+    expect(effectiveInstances([...old, ...fresh], at(100), format)).toEqual(fresh);
+  });
+
+  test.each(FORMATS)('a side with no instance UP falls back to the other (%o)', (format) => {
+    const [old, fresh] = [side('7', 2), side('8', 2)];
+    const down = side('7', 2, { state: 'DOWN' });
+    expect(effectiveEndpoints([...down, ...fresh], at(0), format)).toEqual(fresh);
+    expect(effectiveEndpoints(old, at(100), format)).toEqual(old);
+  });
+
+  test('listed suspects of the old side keep a new side at 0 percent idle', () => {
+    const suspects = side('7', 3, { suspect: true });
+    expect(effectiveEndpoints([...suspects, ...side('8', 2)], at(0))).toEqual(suspects);
+  });
+
+  test('a key gets the endpoints of its side, or of the other if its own has none', () => {
+    const [old, fresh] = [side('7', 2), side('8', 2)];
+    fc.assert(
+      fc.property(fc.string(), (key) => {
+        const own = isInShare(at(50), key) ? fresh : old;
+        expect(endpointsForKey([...old, ...fresh], at(50), key)).toEqual(own);
+        expect(endpointsForKey(old, at(50), key)).toEqual(old);
+      }),
+    );
+  });
+
+  test('a filter applies before routing, and its result is computed once', () => {
+    const instances = [...side('7', 1), ...side('8', 1)];
+    const set = { instances, settings: { ...SILENT, fields: fieldsOf(at(0)) } };
+    const filtered = effectiveInstancesOf(set, { tags: { version: '8' } });
+    expect(ids(filtered)).toEqual(['v8-0']);
+    expect(ids(effectiveInstancesOf(set, undefined))).toEqual(['v7-0']);
+    expect(effectiveInstancesOf(set, { tags: { version: '8' } })).toBe(filtered);
+  });
+});

@@ -1,0 +1,242 @@
+/**
+ * Goal: whatever happens to the nodes of a service, everybody who follows it is told the same story: subscribers of the
+ * gRPC door, with a filter and without, those that go on from a revision, the SDK, and what the command line runs for
+ * each change. Who reads slowly is told a shorter one with the same end.
+ */
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { RollView } from '../../../src/catalog/service-view.js';
+import { RollSieve } from '../../../src/catalog/shared-filter.js';
+import { changesOf } from '../../../src/cli/watch/hooks.js';
+import { rollEvents } from '../../../src/client/discovery/catalog.js';
+import type { RollEvent } from '../../../src/client/index.js';
+import { encodeInstance, servicePath } from '../../../src/codec/instance.js';
+import type * as wire from '../../../src/gen/index.js';
+import type { CommandBody, TransactOperation } from '../../../src/model/command.js';
+import type { EventBatch } from '../../../src/model/event.js';
+import { asRevision } from '../../../src/model/ids.js';
+import type { Instance, InstanceFilter } from '../../../src/model/instance.js';
+import { parentPath } from '../../../src/model/path.js';
+import { instanceFrom } from '../../../src/rpc/convert.js';
+import type { Delivery } from '../../../src/server/service.js';
+import { FeedReader } from '../../support/feed-reader.js';
+import { spec } from '../../support/instance.js';
+import { propertyRuns } from '../../support/property-runs.js';
+import { create, Driver, remove } from '../../support/state/driver.js';
+
+const SERVICE = 'web';
+const PATH = servicePath(SERVICE);
+const FILTERS: readonly (InstanceFilter | undefined)[] = [undefined, { zone: 'a', states: ['UP'] }];
+
+/** What a node is to hold: an instance in a zone, nothing, or what is none. */
+type Content = 'a' | 'b' | '' | '{"port":1}';
+
+const id = fc.constantFrom('x', 'y');
+/** undefined: the node is to go. */
+const content = fc.constantFrom<Content | undefined>('a', 'b', '', '{"port":1}', undefined);
+const written = fc.record({ id, content });
+const overridden = fc.record({ id, action: fc.constantFrom('drain', 'deregister', 'lift') });
+/** Several nodes written in one revision, or an operator's word. */
+const step = fc.oneof(
+  { weight: 4, arbitrary: fc.array(written, { minLength: 1, maxLength: 4 }) },
+  { weight: 1, arbitrary: overridden },
+);
+const pace = fc.record({ hasRoom: fc.boolean(), pulls: fc.nat(3) });
+const plot = fc.array(fc.record({ step, pace }), { minLength: 1, maxLength: 25 });
+type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
+
+class Service {
+  readonly driver = new Driver();
+
+  constructor() {
+    this.driver.isChecking = false;
+    for (const path of ['/services', PATH]) this.driver.apply(create(path));
+  }
+
+  take(step: Step): EventBatch {
+    const { events } = this.driver.apply('action' in step ? override(step) : this.#writes(step));
+    const { revision } = this.driver.tree;
+    return { revision, events: events.filter(({ path }) => parentPath(path) === PATH) };
+  }
+
+  #writes(steps: readonly { readonly id: string; readonly content: Content | undefined }[]) {
+    const isThere = new Map<string, boolean>();
+    const operations: TransactOperation[] = [];
+    for (const { id, content } of steps) {
+      const path = `${PATH}/${id}`;
+      const was = isThere.get(path) ?? this.driver.tree.get(path) !== undefined;
+      isThere.set(path, content !== undefined);
+      if (content !== undefined) {
+        const data = dataOf(id, content);
+        operations.push(was ? { kind: 'set', path, data, version: -1 } : create(path, { data }));
+      } else if (was) operations.push(remove(path));
+    }
+    return { kind: 'transact', guards: [], operations } as const;
+  }
+}
+
+function dataOf(id: string, content: Content): Uint8Array {
+  if (content !== 'a' && content !== 'b') return Buffer.from(content);
+  return encodeInstance(spec({ service: SERVICE, id, zone: content }));
+}
+
+function override({ id, action }: { readonly id: string; readonly action: string }): CommandBody {
+  const by = { service: SERVICE, id, who: 'op', reason: '', until: 0 };
+  return { kind: 'setOverride', ...by, action } as CommandBody;
+}
+
+/** A subscriber of the gRPC door. */
+class Subscriber extends FeedReader {
+  readonly story: string[] = [];
+  readonly roll = new Map<string, string>();
+
+  constructor(filter: InstanceFilter | undefined, known: readonly Instance[] = []) {
+    super(PATH, filter, ({ changes }) => {
+      for (const change of changes?.changes ?? []) this.#hear(change, changes!.revision);
+    });
+    for (const each of known) this.roll.set(each.id, shown(each));
+  }
+
+  /** The whole, when there is nobody. */
+  begin(revision: number): this {
+    const flags = { complete: true, marked: false, isForeign: false, restarted: false };
+    const snapshot = { type: 'snapshot', watch: 1, nodes: [], ...flags } as const;
+    this.give({ ...snapshot, revision: asRevision(revision) });
+    this.pull();
+    return this;
+  }
+
+  /** One that goes on from a revision knows by itself whom it has, and who is news to it. */
+  #hear({ type, instance: told, reason }: wire.InstanceChange, revision: number): void {
+    const found = instanceFrom(told!);
+    const isKnown = this.roll.has(found.id);
+    this.story.push(line(revision, (['join', 'change', 'leave'] as const)[type]!, found, reason));
+    expect([this.story.at(-1), isKnown]).toEqual([this.story.at(-1), type !== 0]);
+    if (type === 2) this.roll.delete(found.id);
+    else this.roll.set(found.id, shown(found));
+  }
+}
+
+function eventsOf(batch: EventBatch): Delivery {
+  return { type: 'events', watch: 1, batch };
+}
+
+function line(
+  revision: number,
+  type: 'join' | 'change' | 'leave',
+  of: Instance,
+  reason = '',
+): string {
+  return `${revision} ${type} ${type === 'leave' ? `${of.id} ${reason}` : shown(of)}`;
+}
+
+function shown({ id, createRevision, ordinal, zone, state }: Instance): string {
+  return [id, createRevision, ordinal, zone, state].join(' ');
+}
+
+function told(event: RollEvent): string[] {
+  if (event.type === 'leave')
+    return [line(event.revision, event.type, event.instance, event.reason)];
+  if (event.type !== 'join' && event.type !== 'change') return [];
+  return [line(event.revision, event.type, event.instance)];
+}
+
+/** The SDK's stream of a service. */
+class Follower {
+  readonly events: RollEvent[] = [];
+  readonly view: RollView;
+
+  constructor(filter: InstanceFilter | undefined, revision: number) {
+    this.view = new RollView(filter);
+    this.#take({ type: 'snapshot', revision, nodes: [], marked: false });
+  }
+
+  get story(): string[] {
+    return this.events.flatMap(told);
+  }
+
+  give({ events, revision }: EventBatch): void {
+    const changes = events.map((event) => {
+      const { type, path, cause } = event;
+      return { type, path, cause, node: event };
+    });
+    this.#take({ type: 'change', revision, changes });
+  }
+
+  #take(event: Parameters<typeof rollEvents>[1]): void {
+    this.events.push(...rollEvents(this.view, event, 0));
+  }
+}
+
+function isAfter(revision: number): (entry: string) => boolean {
+  return (entry) => Number.parseInt(entry, 10) > revision;
+}
+
+it.each(FILTERS)('everybody is told the same story, with the filter %j', async (filter) => {
+  await fc.assert(
+    fc.asyncProperty(plot, async (steps) => {
+      const service = new Service();
+      const { revision } = service.driver.tree;
+      const sdk = new Follower(filter, revision);
+      // Its member leaves out what need not be told.
+      const spared = new Follower(filter, revision);
+      const sieve = new RollSieve(filter ?? {});
+      const [quick, slow] = [0, 1].map(() => new Subscriber(filter).begin(revision));
+      for (const { step, pace } of steps) {
+        const batch = service.take(step);
+        sdk.give(batch);
+        const sifted = sieve.events(batch);
+        if (sifted !== undefined) spared.give(sifted);
+        quick!.give(eventsOf(batch));
+        slow!.give(eventsOf(batch), pace.hasRoom);
+        slow!.pull(pace.pulls);
+      }
+      slow!.pull();
+      const end = sdk.view.instances.map(shown).sort();
+      expect(quick!.story).toEqual(sdk.story);
+      expect(spared.story).toEqual(sdk.story);
+      expect([...slow!.roll.values()].sort()).toEqual(end);
+      expect(await heardByCommands(sdk.events)).toEqual({ story: sdk.story, end });
+    }),
+    { numRuns: propertyRuns(300) },
+  );
+});
+
+/** What `rollcall watch --exec` runs commands for. */
+async function heardByCommands(events: readonly RollEvent[]) {
+  const first = { instances: [], revision: events[0]!.revision };
+  const client = {
+    async *roll() {
+      yield* events;
+    },
+    instances: async () => first,
+  };
+  const heard = { story: [] as string[], end: [] as string[] };
+  for await (const change of changesOf(client, SERVICE, new AbortController().signal)) {
+    heard.story.push(...told(change.event));
+    heard.end = change.instances.map(shown).sort();
+  }
+  return heard;
+}
+
+it('who goes on from a revision is told the rest of the story', () => {
+  fc.assert(
+    fc.property(plot, fc.nat(25), (steps, at) => {
+      const service = new Service();
+      const sdk = new Follower(undefined, service.driver.tree.revision);
+      let known = sdk.view.instances;
+      let revision = sdk.view.revision;
+      steps.forEach(({ step }, i) => {
+        sdk.give(service.take(step));
+        if (i < at) [known, revision] = [sdk.view.instances, sdk.view.revision];
+      });
+      const { tree } = service.driver;
+      const matches = ({ path }: { readonly path: string }) => parentPath(path) === PATH;
+      const page = tree.since(asRevision(revision), matches);
+      const late = new Subscriber(undefined, known);
+      if (page !== 'compacted') for (const batch of page.batches) late.give(eventsOf(batch));
+      expect(late.story).toEqual(sdk.story.filter(isAfter(revision)));
+    }),
+    { numRuns: propertyRuns(300) },
+  );
+});

@@ -1,0 +1,92 @@
+/** Nodes as lines of JSON: nothing is lost on the way, and what is wrong in a line is said with its number. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import {
+  lineOf,
+  type MovedNode,
+  movedPath,
+  nodeOfLine,
+  readNodes,
+} from '../../../../src/cli/import/ndjson.js';
+
+const NODE: MovedNode = {
+  path: '/config/limits',
+  data: Buffer.from('größer\n'),
+  kind: 'persistent',
+  ttlMs: 0,
+  acl: [],
+  version: 3,
+  createCount: 42,
+};
+
+test.each<Partial<MovedNode>>([
+  {},
+  { data: Buffer.from([0xff, 0x00, 0x80]) },
+  { data: Buffer.alloc(0) },
+  { data: null },
+  { kind: 'ttl', ttlMs: 5_000 },
+  { kind: 'container' },
+  { acl: [{ scheme: 'digest', id: 'ann:hash=', permissions: 31 }] },
+])('a node comes back as it was: %j', (changes) => {
+  const node = { ...NODE, ...changes };
+  expect(nodeOfLine(lineOf(node))).toEqual(node);
+});
+
+test('text stays readable, and a path alone is a node', () => {
+  expect(lineOf(NODE)).toContain('"data":"größer\\n","encoding":"utf8"');
+  expect(nodeOfLine('{"path":"/a"}')).toMatchObject({ path: '/a', version: 0, acl: [] });
+});
+
+async function read(...lines: (string | Uint8Array)[]): Promise<string> {
+  const folder = mkdtempSync(join(tmpdir(), 'rollcall-lines-'));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const file = join(folder, 'nodes');
+  writeFileSync(
+    file,
+    Buffer.concat(lines.flatMap((line) => [Buffer.from(line), Buffer.from('\n')])),
+  );
+  try {
+    const paths: string[] = [];
+    for await (const { node } of readNodes(file)) paths.push(node.path);
+    return paths.join(' ');
+  } catch (error) {
+    return (error as Error).message.slice(file.length);
+  }
+}
+
+test.each<[string, string | Uint8Array]>([
+  ['not JSON', '{"path":"/a"'],
+  ['not an object with the path of a node', '7'],
+  ['path is missing', '{"data":"x"}'],
+  ['path must start with /', '{"path":"a"}'],
+  ['"size" is no field of a node', '{"path":"/a","size":1}'],
+  ['version must be >=0, got -1', '{"path":"/a","version":-1}'],
+  ['kind must be ("persistent" | "container" | "ttl")', '{"path":"/a","kind":"ephemeral"}'],
+  ['data is not base64', '{"path":"/a","data":"*","encoding":"base64"}'],
+  ['Expected SCHEME:ID:cdrwa', '{"path":"/a","acl":["anyone"]}'],
+  ['createCount is above 9999999999', '{"path":"/a","createCount":10000000000}'],
+  ['not UTF-8', Buffer.from([0x22, 0xff, 0x22])],
+  ['too large: data has 1048577 bytes', JSON.stringify({ path: '/a', data: 'x'.repeat(1048577) })],
+  ['longer than 6356992 bytes', 'x'.repeat(6_500_000)],
+])('a line that is wrong is told by its number: %s', async (_summary, line) => {
+  expect(await read('{"path":"/first"}', '', line)).toMatchSnapshot();
+});
+
+test('lines that lie in several pieces are put together, the last without its end too', async () => {
+  const long = JSON.stringify({ path: '/b', data: 'y'.repeat(200_000) });
+  expect(await read('{"path":"/a"}', long, '{"path":"/c"}')).toBe('/a /b /c');
+});
+
+test.each([
+  ['/a/b', '/a', '/x', '/x/b'],
+  ['/a', '/a', '/x', '/x'],
+  ['/a/b', '/a', '/', '/b'],
+  ['/a', '/a', '/', '/'],
+  ['/a', '/', '/x', '/x/a'],
+  ['/', '/', '/x', '/x'],
+  ['/ab', '/a', '/x', undefined],
+])('%s of %s stands below %s as %s', (path, from, to, moved) => {
+  expect(movedPath(path, from, to)).toBe(moved);
+});

@@ -1,0 +1,24 @@
+/** Goal: the terminal is as it was before, however `rollcall status --watch` is ended. */
+import { PassThrough } from 'node:stream';
+import { expect, test } from 'vitest';
+import { Screen } from '../../../../src/cli/status/live.js';
+
+const SHOWS_CURSOR = '\x1b[?25h';
+
+/** A screen whose keys do not come from a terminal: Ctrl-C is then a signal. */
+function open() {
+  const written: string[] = [];
+  const out = { rows: 24, write: (text: string) => written.push(text) };
+  const screen = new Screen(out as never, new PassThrough() as never);
+  return { written, screen };
+}
+
+test.each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)('%s ends it in order', (signal) => {
+  const before = process.listenerCount(signal);
+  const { written, screen } = open();
+  process.emit(signal, signal);
+  expect(screen.ended.aborted).toBe(true);
+  screen.close();
+  expect(written.join('')).toContain(SHOWS_CURSOR);
+  expect(process.listenerCount(signal)).toBe(before);
+});

@@ -1,0 +1,166 @@
+/** Keys: the same key on the same instance for everyone, shares by weight, bounded load, and few moves. */
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import type { Pick } from '../../../../src/client/balancers/balancer.js';
+import {
+  createRendezvous,
+  createRingHash,
+} from '../../../../src/client/balancers/consistent-hash.js';
+import { equals, idOf, idsOf, Lists, moved, ownersOf, picksOf, seeded, terms } from './support.js';
+
+const KEYS: readonly string[] = Array.from({ length: 10_000 }, (_, i) => `user:${i}`);
+
+describe.each([
+  ['ring-hash', createRingHash],
+  ['rendezvous', createRendezvous],
+])('%s', (_, create) => {
+  const ownersIn = (picks: readonly Pick[]) => ownersOf(create(terms()).picker(picks), KEYS);
+
+  test('keeps a key on one instance, whatever the order of the list and whoever asks', () => {
+    const picks = equals(30);
+    const here = ownersIn(picks);
+    expect(ownersIn(picks)).toEqual(here);
+    expect(ownersIn(equals(30).reverse())).toEqual(here);
+  });
+
+  test('shares keys by weight', () => {
+    const weights = { a: 100, b: 200, c: 50, d: 400, e: 250 };
+    const owners = [...ownersIn(picksOf(weights)).values()];
+    for (const [id, weight] of Object.entries(weights)) {
+      const share = owners.filter((owner) => owner === id).length / KEYS.length;
+      expect(share / (weight / 1_000)).toBeGreaterThan(0.85);
+      expect(share / (weight / 1_000)).toBeLessThan(1.15);
+    }
+  });
+
+  test.each([3, 5, 10, 40])('moves nobody but the leaver’s keys when one of %i leaves', (count) => {
+    const picks = equals(count);
+    const [before, after] = [ownersIn(picks), ownersIn(picks.toSpliced(1, 1))];
+    const { share, needless } = moved(before, after, 'i1');
+    expect(needless).toBe(0);
+    expect(share * count).toBeGreaterThan(0.8);
+    expect(share * count).toBeLessThan(1.2);
+  });
+
+  test.each([2, 5, 10, 40])('moves nothing but the joiner’s share when one joins %i', (count) => {
+    const view = new Lists();
+    const before = ownersIn(view.equal(count));
+    const after = ownersIn([...view.equal(count), ...view.of({ joiner: 100 })]);
+    const { share, needless } = moved(before, after, 'joiner');
+    expect(needless).toBe(0);
+    expect(share * (count + 1)).toBeGreaterThan(0.8);
+    expect(share * (count + 1)).toBeLessThan(1.2);
+  });
+
+  test('spreads the keys of a leaver over all the others', () => {
+    const picks = equals(10);
+    const before = ownersIn(picks);
+    const shares = picks.flatMap(({ instance: { id: leaver } }, place) => {
+      const after = ownersIn(picks.toSpliced(place, 1));
+      const heirs = KEYS.filter((key) => before.get(key) === leaver).map((key) => after.get(key)!);
+      const others = picks.filter((_, other) => other !== place);
+      return others.map(
+        ({ instance: { id } }) => heirs.filter((h) => h === id).length / heirs.length,
+      );
+    });
+    // A ninth each; some 512 points and a thousand keys make for a deviation of two hundredths.
+    const squares = shares.map((share) => (share - 1 / 9) ** 2);
+    expect(Math.sqrt(squares.reduce((a, b) => a + b) / squares.length)).toBeLessThan(0.03);
+    expect(Math.min(...shares)).toBeGreaterThan(0.03);
+  });
+
+  test('moves keys to whose weight rises, and between no others', () => {
+    const view = new Lists();
+    const before = ownersIn(view.of({ a: 100, b: 100, c: 100, d: 100 }));
+    const after = ownersIn(view.of({ a: 100, b: 150, c: 100, d: 100 }));
+    const { share, needless } = moved(before, after, 'b');
+    expect(needless).toBe(0);
+    expect(share).toBeGreaterThan(0.05);
+    expect(share).toBeLessThan(0.12);
+  });
+
+  test('says the same after any changes as a client that has just come', () => {
+    const ids = Array.from({ length: 9 }, (_, i) => `i${i}`);
+    const weight = fc.constantFrom(1, 60, 100, 100, 100, 700);
+    const list = fc.dictionary(fc.constantFrom(...ids), weight, { minKeys: 1 });
+    const property = fc.property(fc.array(list, { minLength: 1, maxLength: 6 }), (sequence) => {
+      const view = new Lists();
+      const policy = create(terms());
+      const keys = KEYS.slice(0, 40);
+      const seen = sequence.map((weights) => ownersOf(policy.picker(view.of(weights)), keys));
+      const fresh = ownersOf(create(terms()).picker(picksOf(sequence.at(-1)!)), keys);
+      expect(seen.at(-1)).toEqual(fresh);
+    });
+    fc.assert(property, { numRuns: 60 });
+  });
+
+  test('gives each key of an excluded one to one other', () => {
+    const picks = equals(10);
+    const picker = create(terms()).picker(picks);
+    const without = ownersIn(picks.slice(1));
+    const exclude = ['i0'];
+    for (const key of KEYS.slice(0, 500)) {
+      expect(idOf(picker.pick({ key, exclude }))).toBe(without.get(key));
+    }
+  });
+
+  test('takes any instance without a key', () => {
+    const ids = idsOf(create(terms()).picker(equals(10)), 5_000);
+    for (let i = 0; i < 10; i++) {
+      const share = ids.filter((id) => id === `i${i}`).length / ids.length;
+      expect(share).toBeGreaterThan(0.08);
+      expect(share).toBeLessThan(0.12);
+    }
+  });
+
+  test('lets nobody have more than its bounded load while others have room', () => {
+    const list = fc.array(fc.constantFrom(50, 100, 100, 400), { minLength: 1, maxLength: 12 });
+    const property = fc.property(list, fc.nat(), (weights, seed) => {
+      const picks = new Lists().entries(weights.map((weight, i) => [`i${i}`, weight]));
+      const picker = create(terms({ boundedLoad: 125 })).picker(picks);
+      const random = seeded(seed);
+      const total = weights.reduce((sum, weight) => sum + weight, 0);
+      const underWay: Pick[] = [];
+      for (let step = 0; step < 200; step++) {
+        // Few keys, so that bounds are met.
+        const pick = picker.pick({ key: `k${random.below(3)}` })!;
+        underWay.push(pick);
+        const bound = Math.ceil((1.25 * underWay.length * pick.weight) / total);
+        if (pick.load.active >= bound) expect.fail(`${pick.load.active} of ${bound} under way`);
+        pick.load.active++;
+        if (random.below(3) === 0) {
+          underWay.splice(random.below(underWay.length), 1)[0]!.load.active--;
+        }
+      }
+    });
+    fc.assert(property, { numRuns: 60 });
+  });
+
+  test('bounds the load of 1000, though requests under way are not counted at every pick', () => {
+    const picks = equals(1_000);
+    const picker = create(terms({ boundedLoad: 125 })).picker(picks);
+    for (let i = 0; i < 3_000; i++) picker.pick({ key: 'one for all' })!.load.active++;
+    const most = Math.max(...picks.map(({ load }) => load.active));
+    expect(most).toBeLessThanOrEqual(Math.ceil(1.25 * 3));
+  });
+
+  test('goes back to the key’s own instance when that has room again', () => {
+    const picks = equals(4);
+    const picker = create(terms({ boundedLoad: 125 })).picker(picks);
+    const own = picker.pick({ key: 'k' })!;
+    own.load.active = 10;
+    expect(picker.pick({ key: 'k' })).not.toBe(own);
+    own.load.active = 0;
+    expect(picker.pick({ key: 'k' })).toBe(own);
+  });
+
+  test('picks the key’s own instance when all are full, and when the bound makes no sense', () => {
+    const picks = picksOf({ a: 100, b: 100 });
+    const own = create(terms()).picker(picks).pick({ key: 'k' })!;
+    for (const { load } of picks) load.active = 5;
+    for (const boundedLoad of [Number.NaN, -1, 0, 50]) {
+      const picker = create(terms({ boundedLoad })).picker(picks);
+      expect(picker.pick({ key: 'k' })).toBe(own);
+    }
+  });
+});

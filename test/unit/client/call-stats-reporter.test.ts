@@ -1,0 +1,157 @@
+/** Goal: a caller tells each call once or never, in reports that stay small, and keeps what nobody takes. */
+import { expect, test } from 'vitest';
+import { CallBook } from '../../../src/client/discovery/call-stats-reporter.js';
+import type { CallReport } from '../../../src/gen/index.js';
+import { CallTimes, callTimesProblem } from '../../../src/lib/latency-histogram.js';
+import { CALL_REPORT_BYTES_MAX, CALL_REPORT_ROWS_MAX } from '../../../src/model/limits.js';
+import { codec } from '../../../src/rpc/definitions.js';
+import type { Outgoing } from '../../../src/rpc/message-types.js';
+import { TestTime } from '../../support/client/test-time.js';
+
+class Caller {
+  readonly time = new TestTime();
+  readonly reports: CallReport[] = [];
+  isHeard = true;
+  readonly book = new CallBook({ time: this.time, tell: (report) => this.#tell(report) });
+  readonly #times = new Map<string, CallTimes>();
+
+  call(name: string, ms = 1, split = '', isNew = false): void {
+    const [service, id] = name.split('/') as [string, string];
+    const times = this.#times.get(name + split) ?? new CallTimes();
+    this.#times.set(name + split, times);
+    if (times.count === 0) this.book.begin({ service, id, split, isNew, times });
+    times.add(ms, false);
+  }
+
+  /** How many reports there were since the last look. */
+  get told(): number {
+    return this.reports.splice(0).length;
+  }
+
+  #tell(report: () => Outgoing<CallReport>): boolean {
+    if (!this.isHeard) return false;
+    const bytes = codec('CallReport').encode(report());
+    expect(bytes.length).toBeLessThanOrEqual(CALL_REPORT_BYTES_MAX);
+    this.reports.push(codec('CallReport').decode(bytes));
+    return true;
+  }
+
+  get rows() {
+    return this.reports.map(({ services }) =>
+      services.flatMap(({ service, instances }) =>
+        instances.map(({ id, times }) => {
+          expect(callTimesProblem(times!, 1_000_000)).toBeUndefined();
+          const sum = new CallTimes();
+          sum.merge(times!);
+          return { name: `${service}/${id}`, count: sum.count };
+        }),
+      ),
+    );
+  }
+}
+
+test('every ten seconds it tells what was called since, and nothing when nothing was', async () => {
+  const caller = new Caller();
+  caller.call('web/a');
+  caller.call('web/a');
+  caller.call('api/x');
+  await caller.time.advance(10_000);
+  await caller.time.advance(30_000);
+  caller.call('web/a');
+  await caller.time.advance(10_000);
+  expect(caller.rows).toEqual([
+    [
+      { name: 'web/a', count: 2 },
+      { name: 'api/x', count: 1 },
+    ],
+    [{ name: 'web/a', count: 1 }],
+  ]);
+});
+
+test('what no member takes is told with the next', async () => {
+  const caller = new Caller();
+  caller.isHeard = false;
+  caller.call('web/a');
+  await caller.time.advance(25_000);
+  caller.isHeard = true;
+  caller.call('web/a');
+  await caller.time.advance(10_000);
+  expect(caller.rows).toEqual([[{ name: 'web/a', count: 2 }]]);
+});
+
+test('calls of a split service are told apart by their share and version, also where instances no longer are', async () => {
+  const caller = new Caller();
+  for (let i = 0; i < CALL_REPORT_ROWS_MAX; i++) {
+    caller.call(`web/old-${i}`, 1, 'x/5');
+    caller.call(`web/new-${i}`, 1, 'x/5', true);
+    caller.call(`web/old-${i}`, 1, 'x/1');
+  }
+  await caller.time.advance(10_000);
+  const sums = caller.reports.flatMap(({ services }) =>
+    services.flatMap(({ split, instances }) =>
+      instances.map(({ isNew, times }) => {
+        return { side: `${split} ${isNew}`, count: times!.steps[1]! };
+      }),
+    ),
+  );
+  for (const side of ['x/5 false', 'x/5 true', 'x/1 false'])
+    expect(sums.reduce((sum, one) => sum + (one.side === side ? one.count : 0), 0)).toBe(
+      CALL_REPORT_ROWS_MAX,
+    );
+});
+
+test('whom a new version fails says so within a second, eight times in a row, and then at most twice as often as others', async () => {
+  const caller = new Caller();
+  const fail = () => {
+    caller.call('web/a', 1, 'x/5', true);
+    caller.book.hurry();
+  };
+  const toldWithin = async (seconds: number) => {
+    for (let second = 0; second < seconds; second++) {
+      fail();
+      await caller.time.advance(1_000);
+    }
+    return caller.told;
+  };
+  fail();
+  await caller.time.advance(999);
+  expect(caller.told).toBe(0);
+  fail();
+  await caller.time.advance(1);
+  expect(caller.told).toBe(1);
+  expect(await toldWithin(8)).toBe(7);
+  expect(await toldWithin(52)).toBeLessThanOrEqual(1 + 2 * 6);
+  expect(await toldWithin(600)).toBeLessThanOrEqual(2 * 60);
+});
+
+test('one that closes tells what is left, once', async () => {
+  const caller = new Caller();
+  caller.call('web/a');
+  caller.book.close();
+  caller.book.close();
+  await caller.time.advance(60_000);
+  expect(caller.rows).toEqual([[{ name: 'web/a', count: 1 }]]);
+});
+
+test('of too many instances the busiest are told apart, the others summed by service: no call is lost', async () => {
+  const caller = new Caller();
+  let calls = 0;
+  for (let i = 0; i < 1_000; i++)
+    for (let call = 0; call <= i % 50; call++, calls++)
+      caller.call(`s${i % 5}/instance-${i}`, call);
+  await caller.time.advance(10_000);
+  const [rows = []] = caller.rows;
+  expect(rows.length).toBeLessThanOrEqual(CALL_REPORT_ROWS_MAX);
+  expect(rows.reduce((sum, { count }) => sum + count, 0)).toBe(calls);
+  expect(rows.filter(({ name }) => name.endsWith('/'))).toHaveLength(5);
+  expect(Math.min(...rows.slice(0, 20).map(({ count }) => count))).toBeGreaterThan(40);
+});
+
+test('more services than a report holds take several, and no call is lost or told twice', async () => {
+  const caller = new Caller();
+  for (let i = 0; i < 1_000; i++) caller.call(`service-${i}/a`);
+  await caller.time.advance(120_000);
+  const told = caller.rows.flat();
+  expect(told.reduce((sum, { count }) => sum + count, 0)).toBe(1_000);
+  expect(new Set(told.map(({ name }) => name.split('/')[0])).size).toBe(1_000);
+});

@@ -1,0 +1,212 @@
+/** Outlier ejection: by errors in a row, by rates, for how long, and of how many. */
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import type { EjectionTerms } from '../../../../src/client/balancers/config.js';
+import {
+  createTrack,
+  Ejections,
+  outliers,
+  outMax,
+  type Track,
+} from '../../../../src/client/health/outlier-detection.js';
+import { EJECTION } from './fixtures.js';
+
+function open(count: number, changes: Partial<EjectionTerms> = {}) {
+  const tracks = Array.from({ length: count }, () => createTrack(0));
+  const ejections = new Ejections<Track>({ ...EJECTION, ...changes });
+  ejections.resize(count, 0);
+  const fail = (track: Track, times: number, atMs: number): (string | undefined)[] =>
+    Array.from({ length: times }, () => ejections.end(track, true, atMs));
+  return { tracks, ejections, fail };
+}
+
+/** Per cent of 100 calls. */
+function rates(...succeeded: number[]): { calls: number; errors: number }[] {
+  return succeeded.map((success) => ({ calls: 100, errors: 100 - success }));
+}
+
+describe('ejection', () => {
+  test('is at once after errors in a row, without a success between them', () => {
+    const { tracks, ejections, fail } = open(10);
+    fail(tracks[0]!, 4, 0);
+    ejections.end(tracks[0]!, false, 0);
+    expect(fail(tracks[0]!, 4, 0).every((reason) => reason === undefined)).toBe(true);
+    expect(ejections.end(tracks[0]!, true, 0)).toMatchInlineSnapshot(`"5 errors in a row"`);
+    expect([tracks[0]!.isOut, tracks[0]!.outUntilMs]).toEqual([true, 30_000]);
+  });
+
+  test('is not by errors in a row when that rule is off', () => {
+    const { tracks, fail } = open(10, { consecutiveErrors: 0 });
+    fail(tracks[0]!, 1_000, 0);
+    expect(tracks[0]!.isOut).toBe(false);
+  });
+
+  test('lasts longer each time, up to the longest, and less again after sweeps without', () => {
+    const { tracks, ejections, fail } = open(10, { maxMs: 70_000 });
+    const [track] = tracks as [Track];
+    const lengths: number[] = [];
+    let nowMs = 0;
+    const out = (): void => {
+      fail(track, 5, nowMs);
+      lengths.push(track.outUntilMs - nowMs);
+      nowMs = track.outUntilMs;
+      expect(ejections.readmitDue(nowMs - 1)).toEqual([]);
+      expect(ejections.readmitDue(nowMs)).toEqual([track]);
+    };
+    for (let i = 0; i < 4; i++) out();
+    expect(lengths).toEqual([30_000, 60_000, 70_000, 70_000]);
+    nowMs += 3 * EJECTION.sweepMs;
+    out();
+    expect(lengths.at(-1)).toBe(60_000);
+    nowMs += 100 * EJECTION.sweepMs;
+    out();
+    expect(lengths.at(-1)).toBe(30_000);
+  });
+
+  test('lasts its first time even where that is more than the longest', () => {
+    const { tracks, fail } = open(10, { baseMs: 50_000, maxMs: 20_000 });
+    fail(tracks[0]!, 5, 0);
+    expect(tracks[0]!.outUntilMs).toBe(50_000);
+  });
+
+  test('begins with no errors again after it', () => {
+    const { tracks, ejections, fail } = open(10);
+    fail(tracks[0]!, 5, 0);
+    fail(tracks[0]!, 100, 1);
+    ejections.readmitDue(30_000);
+    fail(tracks[0]!, 4, 30_000);
+    expect(tracks[0]!.isOut).toBe(false);
+  });
+
+  test.each([
+    [0, 10, 0, 'nobody is there'],
+    [1, 100, 0, 'never all'],
+    [2, 10, 1, 'one may, if there is another'],
+    [2, 0, 1, 'whatever the share'],
+    [10, 10, 1, 'the share'],
+    [19, 10, 1, 'not more than it'],
+    [20, 10, 2, 'exactly'],
+    [10, 100, 9, 'never all'],
+    [20_000, 50, 10_000, 'many'],
+  ])('of %i with %i %% at most %i are out: %s', (count, percent, most) => {
+    expect(outMax(count, percent)).toBe(most);
+  });
+
+  test('waits for a place when the share is out', () => {
+    const { tracks, ejections, fail } = open(10);
+    fail(tracks[0]!, 5, 0);
+    expect(fail(tracks[1]!, 50, 0).every((reason) => reason === undefined)).toBe(true);
+    ejections.readmitDue(30_000);
+    expect(ejections.end(tracks[1]!, true, 30_000)).toMatchInlineSnapshot(`"51 errors in a row"`);
+  });
+
+  test('is of those that are UP, and only they take a place', () => {
+    const { tracks, ejections, fail } = open(10);
+    tracks[0]!.isUp = false;
+    fail(tracks[0]!, 9, 0);
+    expect(tracks[0]!.isOut).toBe(false);
+    fail(tracks[1]!, 5, 0);
+    tracks[1]!.isUp = false;
+    expect(ejections.resize(8, 1)).toEqual([]);
+    fail(tracks[2]!, 5, 1);
+    expect(tracks[2]!.isOut).toBe(true);
+    tracks[1]!.isUp = true;
+    expect(ejections.resize(9, 2)).toEqual([tracks[1]]);
+  });
+
+  test('lets in those that come back soonest when fewer are left', () => {
+    const { tracks, ejections, fail } = open(40);
+    for (const [i, track] of tracks.slice(0, 4).entries()) fail(track, 5, i);
+    expect(tracks.filter(({ isOut }) => isOut).length).toBe(4);
+    expect(ejections.resize(29, 10)).toEqual(tracks.slice(0, 2));
+    expect(ejections.resize(1, 10)).toEqual(tracks.slice(2, 4));
+  });
+
+  test('arms a sweep only by a call, and only where rates are judged', () => {
+    const { tracks, ejections } = open(10);
+    expect(ejections.nextDueMs()).toBe(Infinity);
+    ejections.end(tracks[0]!, false, 500);
+    expect(ejections.nextDueMs()).toBe(500 + EJECTION.sweepMs);
+    ejections.sweepDue(tracks, 500 + EJECTION.sweepMs);
+    expect(ejections.nextDueMs()).toBe(Infinity);
+    const other = open(10, { deviations: 0 });
+    other.ejections.end(other.tracks[0]!, false, 0);
+    expect(other.ejections.nextDueMs()).toBe(Infinity);
+  });
+
+  test('by a sweep takes the worst, judges each sweep anew, and passes over those that are not UP', () => {
+    const { tracks, ejections } = open(10, { consecutiveErrors: 0, failurePercent: 50 });
+    const run = (track: Track, errors: number, atMs: number): void => {
+      for (let i = 0; i < 100; i++) ejections.end(track, i < errors, atMs);
+    };
+    for (const [i, errors] of [99, 90, 60, 0, 0, 0].entries()) run(tracks[i]!, errors, 0);
+    tracks[0]!.isUp = false;
+    const [verdict, ...others] = ejections.sweepDue(tracks, EJECTION.sweepMs);
+    expect([verdict?.track, others.length]).toEqual([tracks[1], 0]);
+    expect(ejections.sweepDue(tracks, 1e9)).toEqual([]);
+    for (const track of tracks) run(track, 0, 20_000);
+    expect(ejections.sweepDue(tracks, 30_000)).toEqual([]);
+  });
+});
+
+describe('outliers', () => {
+  const judged = (counts: { calls: number; errors: number }[], changes = {}): number[] =>
+    outliers(counts, { ...EJECTION, ...changes }).map(({ track }) => counts.indexOf(track));
+
+  test('lie more than so many standard deviations below the mean', () => {
+    // Mean 91.5, deviation 18.5: the line is at 56.3.
+    expect(judged(rates(100, 100, 100, 100, 100, 99, 98, 97, 83, 38))).toEqual([9]);
+    expect(judged(rates(100, 100, 100, 100, 100, 99, 98, 97, 83, 38), { deviations: 3 })).toEqual(
+      [],
+    );
+  });
+
+  test('are not seen where all do alike, however badly', () => {
+    expect(judged(rates(10, 10, 10, 10, 10, 10))).toEqual([]);
+    expect(judged(rates(100, 100, 100, 100, 100))).toEqual([]);
+  });
+
+  test('are judged from so many instances on, each with so many calls', () => {
+    const five = rates(100, 100, 100, 100, 0);
+    expect(judged(five)).toEqual([4]);
+    expect(judged(five.slice(1))).toEqual([]);
+    expect(judged([...five.slice(1), { calls: 99, errors: 0 }])).toEqual([]);
+  });
+
+  test('are those of too many failures, where that is a rule, the worst first', () => {
+    const terms = { deviations: 0, failurePercent: 60 };
+    expect(judged(rates(40, 41, 10, 20, 100), terms)).toEqual([2, 3, 0]);
+    expect(judged(rates(0, 0, 0, 0, 0), { deviations: 0 })).toEqual([]);
+  });
+});
+
+test('never more are out than the share, whatever happens', () => {
+  const step = fc.record({
+    passes: fc.nat(20_000),
+    which: fc.nat(50),
+    errors: fc.nat(120),
+    up: fc.option(fc.nat(50), { freq: 6, nil: undefined }),
+  });
+  const terms = { consecutiveErrors: 3, requestsMin: 10, failurePercent: 50, baseMs: 15_000 };
+  fc.assert(
+    fc.property(fc.nat(100), fc.array(step, { maxLength: 60 }), (maxPercent, steps) => {
+      const { tracks, ejections } = open(30, { ...terms, maxPercent });
+      let nowMs = 0;
+      for (const { passes, which, errors, up } of steps) {
+        nowMs += passes;
+        ejections.readmitDue(nowMs);
+        ejections.sweepDue(tracks, nowMs);
+        if (up !== undefined) {
+          for (const [i, track] of tracks.entries()) track.isUp = (i * 7 + which) % 30 < up;
+          ejections.resize(tracks.filter(({ isUp }) => isUp).length, nowMs);
+        }
+        const track = tracks[which % tracks.length]!;
+        for (let i = 0; i < 120; i++) ejections.end(track, i >= 120 - errors, nowMs);
+        const present = tracks.filter(({ isUp }) => isUp);
+        const out = present.filter(({ isOut }) => isOut).length;
+        expect(out).toBeLessThanOrEqual(Math.max(1, (present.length * maxPercent) / 100));
+        if (present.length > 0) expect(out).toBeLessThan(present.length);
+      }
+    }),
+  );
+});

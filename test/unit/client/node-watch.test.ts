@@ -1,0 +1,69 @@
+/** What a registration makes of its node on the roll, and of what stands there in another cluster. */
+import { expect, test } from 'vitest';
+import type { TreeWatch } from '../../../src/client/core/watch.js';
+import { OwnNode } from '../../../src/client/registration/node-watch.js';
+import type { Instance } from '../../../src/model/instance.js';
+import { node, snapshot } from '../../support/client/known-setup.js';
+import { mentioning } from '../../support/errors.js';
+
+const OURS = 5;
+
+/** Registered in the cluster `ours`; the node there is fed by hand. */
+function follow(port = 80) {
+  const started: TreeWatch[] = [];
+  const host = {
+    history: 'ours.1',
+    startWatch: (watch: TreeWatch) => void started.push(watch),
+    stopWatch: () => undefined,
+    checkAge: () => undefined,
+  };
+  const seen: string[] = [];
+  const instance = {
+    service: 's',
+    id: 'a',
+    incarnation: OURS,
+    address: '127.0.0.1',
+    port,
+  } as Instance;
+  const registered = { instance, revision: OURS, history: host.history };
+  const own = new OwnNode(host, registered, {
+    changed: ({ revision }) => seen.push(`changed ${revision}`),
+    missing: () => seen.push('missing'),
+    replaced: ({ code, message }) => seen.push(code, message),
+    deregistered: () => seen.push('DEREGISTERED'),
+  });
+  const show = (incarnation: number) => {
+    const found = node('a');
+    const stat = { ...found.stat!, incarnation, modifyRevision: incarnation };
+    started.at(-1)!.receive(snapshot(incarnation, [{ ...found, stat }]));
+  };
+  return { host, own, seen, show };
+}
+
+test('another claim on its id ends it', () => {
+  const { seen, show } = follow();
+  show(OURS);
+  show(OURS + 2);
+  expect(seen).toEqual([`changed ${OURS}`, 'REPLACED', expect.any(String)]);
+});
+
+test.each([97, 98])(
+  'who has taken the id is named, and whether it passes for this server at port %i',
+  (port) => {
+    const { seen, show } = follow(port);
+    show(OURS + 2);
+    expect(seen).toEqual(['REPLACED', mentioning('http://127.0.0.1:97')]);
+    expect(seen[1]).toMatchSnapshot();
+  },
+);
+
+test.each([OURS, OURS + 2])(
+  'in another cluster nothing is its own, whatever number it has: %i',
+  (incarnation) => {
+    const { host, seen, show } = follow();
+    show(OURS);
+    host.history = 'other.1';
+    show(incarnation);
+    expect(seen).toEqual([`changed ${OURS}`, 'missing']);
+  },
+);

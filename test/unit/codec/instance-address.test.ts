@@ -1,0 +1,65 @@
+/** What may stand on the roll as the place of a server: whatever makes a URL that others can use. */
+import { describe, expect, test } from 'vitest';
+import { instanceUrl } from '../../../src/codec/instance.js';
+import { placeProblem } from '../../../src/codec/instance-address.js';
+
+const PLACE = { address: '10.0.0.1', protocol: 'http', basePath: '' };
+
+describe('an address', () => {
+  test.each([
+    '[::1]',
+    '[::1]:80',
+    '127.0.0.1:80',
+    'web.example:80',
+    'http://x',
+    'fe80::1%lo',
+    'fe80::1',
+    '0.0.0.0',
+    '::',
+    '0:0:0:0:0:0:0:0',
+    '',
+    'a b',
+    'x'.repeat(254),
+    'host/path',
+    'user@host',
+    '10.0.0',
+    '10.0.0.256',
+    '010.0.0.1',
+    '1234',
+    ':::1',
+    '👋'.slice(0, 1),
+  ])('%j is refused, and the text says what to write', (address) => {
+    const problem = placeProblem({ ...PLACE, address });
+    expect(problem).toBeDefined();
+    expect(problem).toMatchSnapshot();
+  });
+
+  test.each([
+    '10.0.0.1',
+    '::1',
+    '2001:db8::1',
+    '::ffff:10.0.0.1',
+    'localhost',
+    'web-1.example.com',
+    'web_1',
+    'web.example.',
+    'köln.example',
+    'r2d2',
+    '3com.example',
+  ])('%j makes a URL', (address) => {
+    expect(placeProblem({ ...PLACE, address })).toBeUndefined();
+    expect(URL.canParse(instanceUrl({ ...PLACE, address, port: 80 }))).toBe(true);
+  });
+});
+
+test.each([
+  { protocol: '' },
+  { protocol: 'http://' },
+  { protocol: '1x' },
+  { basePath: '/a b' },
+  { basePath: '/a?b=c' },
+])('%j is refused', (wrong) => {
+  const problem = placeProblem({ ...PLACE, ...wrong });
+  expect(problem).toBeDefined();
+  expect(problem).toMatchSnapshot();
+});

@@ -1,0 +1,42 @@
+/** Goal: the page and the alarms call the same service bad. */
+
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import {
+  isSlow,
+  SLOW_MS,
+  SLOW_PER_SECOND,
+  SLOW_TIMES_USUAL,
+} from '../../../src/format/alert-thresholds.js';
+import { HEALTH_REASONS } from '../../../src/model/service-health.js';
+
+const RULES = readFileSync('cluster/prometheus/rollcall.rules.yaml', 'utf8');
+
+test('the alarms have the same bounds', () => {
+  expect(RULES).toContain(`rollcall:service_p99_seconds > ${SLOW_MS / 1_000}\n`);
+  expect(RULES).toContain(
+    `rollcall:service_p99_seconds > ${SLOW_TIMES_USUAL} * quantile_over_time(0.5`,
+  );
+  expect(RULES).toContain(`and rollcall:service_calls >= ${SLOW_PER_SECOND}\n`);
+});
+
+test('the alerts select only reasons that the members report', () => {
+  const selected = [...RULES.matchAll(/service_health\{reason=~?"([^"]+)"/g)];
+  const reasons = new Set(selected.flatMap((match) => match[1]!.split('|')));
+  expect(Object.keys(HEALTH_REASONS).filter((reason) => !reasons.delete(reason))).toEqual([
+    'empty',
+    'instances_down',
+    'idle',
+    'ok',
+  ]);
+  expect([...reasons]).toEqual([]);
+});
+
+test('a few calls, and what is slow every day, wake nobody', () => {
+  const seen = { perSecond: 10, p99Ms: 1_500 };
+  expect([isSlow(seen, 400), isSlow(seen, 800), isSlow({ ...seen, perSecond: 1 }, 400)]).toEqual([
+    true,
+    false,
+    false,
+  ]);
+});

@@ -1,0 +1,224 @@
+/** Goal: who counts is who follows the leader, and whoever does not is named with what helps. */
+import { expect, it } from 'vitest';
+import { noQuorum } from '../../../src/cli/commands/status.js';
+import {
+  describeBehind,
+  describeFailures,
+  describeFollowing,
+  describeRole,
+  describeVersion,
+  follows,
+  type MemberView,
+  type Picture,
+  troubleOf,
+  whyNotNow,
+} from '../../../src/format/member-health.js';
+
+const STANDING = {
+  name: 'r1',
+  leader: 'r1',
+  hasQuorum: true,
+  clusterVersion: 3,
+  autoUpgrade: false,
+};
+/** As the others tell of one that they have not heard of lately. */
+const SILENT = { role: 'unreachable' };
+
+/** What disturbs a member that works. */
+const DISTURBING = /restart|empty|recover|end that/;
+
+/** Of r3, which follows r1 unless something else is said. */
+function row(member: object, view: object | undefined = {}, more: object = {}): MemberView {
+  const addresses = { peerAddress: 'new:1', configuredAddress: 'new:1' };
+  return {
+    member: {
+      name: 'r3',
+      role: 'follower',
+      version: '0.1.0',
+      knownVersion: 3,
+      disk: 'ok',
+      commitIndex: 100,
+      ...addresses,
+      ...member,
+    },
+    heardBy: 'r1',
+    view: view && { leader: 'r1', hasQuorum: true, ...view },
+    fromHere: 'yes',
+    ...more,
+  } as MemberView;
+}
+
+/** It says nothing of itself. */
+const mute = (member: object, more: object = {}) => ({ ...row(member, {}, more), view: undefined });
+
+const picture = (standing: object, members: readonly MemberView[]) =>
+  ({ standing: { ...STANDING, ...standing }, members }) as Picture;
+
+it.each<[string, MemberView, 'healthy' | 'following' | 'not following']>([
+  ['follows', row({}), 'healthy'],
+  ['follows and is refilled', row({ role: 'quarantined' }), 'following'],
+  ['stands for ever', row({ role: 'candidate' }, { leader: undefined }), 'not following'],
+  ['follows another leader', row({}, { leader: 'r2' }), 'not following'],
+  [
+    'is of another cluster',
+    mute({ ...SILENT, address: 'there:1' }, { stranger: 'c2' }),
+    'not following',
+  ],
+  ['lost its leader', row({}, { hasQuorum: false }), 'not following'],
+  ['has moved', row({ configuredAddress: 'old:1' }, { leader: undefined }), 'not following'],
+  ['is dead', mute(SILENT), 'not following'],
+  ['is too old', mute({ ...SILENT, knownVersion: 2 }), 'not following'],
+])('one that %s', (_what, member, state) => {
+  const trouble = troubleOf(member, STANDING);
+  expect(trouble === undefined).toBe(state === 'healthy');
+  if (trouble !== undefined) expect(trouble).toMatchSnapshot();
+  expect(follows(member, STANDING)).toBe(state !== 'not following');
+});
+
+it('what only we do not reach is no trouble of the cluster, and counts as the others tell', () => {
+  const unseen = mute({ voter: true, address: 'r3:8655' }, { fromHere: 'no answer' });
+  expect(troubleOf(unseen, STANDING)).toBeUndefined();
+  expect(follows(unseen, STANDING)).toBe(true);
+  const others = ['r1', 'r2'].map((name) => row({ name, voter: true }));
+  const of = { ...STANDING, votersWanted: 3 };
+  expect(describeFailures(of, [...others, unseen])).toMatchInlineSnapshot(
+    `"survives the loss of one"`,
+  );
+  expect(describeRole(unseen)).toBe('follower');
+});
+
+it('who refuses us is not dead, and nobody is told to start it again', () => {
+  const refusing = mute({ ...SILENT, voter: true }, { fromHere: 'refused' });
+  expect(troubleOf(refusing, STANDING)).toMatchInlineSnapshot(
+    `"r3 does not answer r1, though it runs: it refuses this command, so leave it running; check the network between the members, and its log"`,
+  );
+  expect(troubleOf(refusing, STANDING)).not.toMatch(DISTURBING);
+});
+
+it('the word of a member without a quorum costs nobody a disk or a process either', () => {
+  const cutOff = { ...STANDING, leader: undefined, hasQuorum: false };
+  const silent = mute({ ...SILENT, voter: true });
+  expect(troubleOf(silent, cutOff)).toMatchInlineSnapshot(
+    `"r3 does not answer r1: see on its machine whether it runs; start it if it does not, and leave its disk as it is"`,
+  );
+  expect(troubleOf(silent, cutOff)).not.toMatch(DISTURBING);
+  const alone = { ...cutOff, leader: undefined };
+  const own = row({ name: 'r1', voter: true }, { hasQuorum: false });
+  const { message, remedy } = noQuorum(picture(alone, [own, silent, silent]));
+  expect(message, 'the other two may have one').toMatchInlineSnapshot(
+    `"r1 has no quorum, so there are no writes and no consistent reads through it"`,
+  );
+  expect(remedy).toMatchInlineSnapshot(
+    `"see on their machines whether they run, and start those that do not: r3, r3, not heard by r1; only if the disks of most members are lost, see \`rollcall recover --help\`"`,
+  );
+  expect(remedy).not.toMatch(/restart|empty/);
+  expect(noQuorum(picture(alone, [own, own, silent])).message).toMatchInlineSnapshot(
+    `"no quorum: writes and consistent reads are unavailable"`,
+  );
+});
+
+it('a quorum and too few that follow are never said together, however slow some are to answer', () => {
+  const late = ['r1', 'r2', 'r3'].map((name) => row({ name, voter: true }, { hasQuorum: false }));
+  const gone = ['r1', 'r2', 'r3'].map((name) => mute({ ...SILENT, name, voter: true }));
+  for (const rows of [late, gone]) {
+    const of = { ...STANDING, votersWanted: 3 };
+    expect(describeFailures(of, rows)).toMatchSnapshot();
+    expect(describeFollowing(of, rows)).toMatchSnapshot();
+  }
+});
+
+it('says who keeps the cluster version from rising, and whether its operator is to', () => {
+  const of = (known: number[], autoUpgrade = false) =>
+    describeVersion(
+      { ...STANDING, autoUpgrade },
+      known.map((knownVersion, i) => row({ name: `r${i + 1}`, knownVersion })),
+    );
+  expect(of([3, 3, 3])).toMatchInlineSnapshot(`"0.1.0, cluster version 3"`);
+  expect(of([4, 3, 4])).toMatchInlineSnapshot(
+    `"0.1.0, cluster version 3 until these are upgraded too: r2"`,
+  );
+  expect(of([4, 4, 4])).toMatchInlineSnapshot(
+    `"0.1.0, cluster version 3; all know the next: \`rollcall upgrade\` raises it; no member can go back to an older build then"`,
+  );
+  expect(of([4, 4, 4], true)).toMatchInlineSnapshot(
+    `"0.1.0, cluster version 3, about to be raised"`,
+  );
+  expect(of([3, 3, 3], true)).toMatchInlineSnapshot(
+    `"0.1.0, cluster version 3, and rises by itself"`,
+  );
+});
+
+it.each<[string, object | undefined, object, boolean]>([
+  ['follows with all that was committed', { appliedIndex: 90 }, {}, true],
+  ['has yet to catch up', { appliedIndex: 89 }, {}, false],
+  ['does not answer', undefined, SILENT, false],
+  ['says nothing, and is heard to have caught up', undefined, { appliedIndex: 90 }, true],
+  ['says nothing, and is heard to lag', undefined, { appliedIndex: 89 }, false],
+  ['does not follow', { hasQuorum: false }, {}, false],
+  ['is refilled', { appliedIndex: 90 }, { role: 'quarantined' }, false],
+  ['has a disk that stalls', { appliedIndex: 90, disk: 'stalled' }, {}, false],
+])('while one %s the next may be stopped, or may not', (_what, view, member, mayStop) => {
+  const well = { disk: 'ok', appliedIndex: 100, commitIndex: 100 };
+  const others = ['r1', 'r2'].map((name) => row({ name }, well));
+  const third = { ...row(member, { ...well, ...view }), ...(view ? {} : { view: undefined }) };
+  const found = whyNotNow(picture({}, [...others, third]), 90, () => 3_000);
+  expect(found === undefined).toBe(mayStop);
+  if (!mayStop) expect(found).toMatchSnapshot();
+});
+
+it('lets no member be stopped while one may have died that the others still show as it was', () => {
+  const well = { disk: 'ok', appliedIndex: 100, commitIndex: 100 };
+  const third = { ...row({ appliedIndex: 100 }, well), view: undefined };
+  const all = picture({}, [...['r1', 'r2'].map((name) => row({ name }, well)), third]);
+  expect(whyNotNow(all, 100, () => 2_900)).toMatchInlineSnapshot(`"r3 has not answered just now"`);
+  expect(whyNotNow(all, 100, () => 3_000)).toBeUndefined();
+});
+
+it('lets no member be stopped where there is no quorum', () => {
+  const lacking = row({ voter: true }, { hasQuorum: false });
+  expect(
+    whyNotNow(picture({ hasQuorum: false }, [lacking, lacking]), 0, () => 0),
+  ).toMatchInlineSnapshot(`"no quorum"`);
+  const others = [lacking, mute({ ...SILENT, voter: true })];
+  expect(whyNotNow(picture({ hasQuorum: false }, others), 0, () => 0)).toMatchInlineSnapshot(
+    `"r1 has no quorum"`,
+  );
+});
+
+it('says what the cluster survives, and who has no vote yet', () => {
+  const voters = ['r1', 'r2', 'r3'].map((name) => row({ name, voter: true }));
+  const all = [...voters, row({ name: 'r4', voter: false, role: 'learner' })];
+  const of = (votersWanted: number, rows = all) =>
+    describeFailures({ ...STANDING, votersWanted }, rows);
+  expect(of(0)).toMatchInlineSnapshot(`"survives the loss of one; r4 without a vote"`);
+  expect(of(5)).toMatchInlineSnapshot(
+    `"survives the loss of one; 3 voters of 5 wanted; r4 without a vote"`,
+  );
+  const dead = mute({ ...SILENT, voter: true });
+  expect(of(3, [...voters.slice(0, 2), dead])).toMatchInlineSnapshot(
+    `"one more loss stops writes"`,
+  );
+  expect(describeRole(all[3]!)).toMatchInlineSnapshot(`"learns from r1"`);
+});
+
+it('counts who answers where none leads, whether enough do or not', () => {
+  const voters = ['r1', 'r2', 'r3'].map((name) =>
+    row({ name, voter: true }, { leader: undefined, hasQuorum: false }),
+  );
+  const dead = voters.slice(1).map(() => mute({ ...SILENT, voter: true }));
+  const of = (rows: MemberView[]) =>
+    describeFailures({ ...STANDING, leader: undefined, hasQuorum: false, votersWanted: 3 }, rows);
+  expect(of([voters[0]!, ...dead])).toMatchInlineSnapshot(
+    `"no writes through r1: 1 of 3 voters answers"`,
+  );
+  expect(of(voters)).toMatchInlineSnapshot(
+    `"no writes: 3 of 3 voters answer, and they have no leader"`,
+  );
+});
+
+it('a newcomer to a cluster whose revisions do not count from 1 is behind by all', () => {
+  const [old, young] = [1_885_286_789_283_845, 0].map((appliedIndex) =>
+    row({}, { appliedIndex, commitIndex: appliedIndex }),
+  );
+  expect([old!, young!].map((one) => describeBehind(one, [old!, young!]))).toEqual(['0', 'all']);
+});

@@ -1,0 +1,13 @@
+import { expect, it } from 'vitest';
+import { Recent } from '../../../../src/lib/collections/lru-cache.js';
+
+it('lets go of what was used longest ago, and says so', () => {
+  const recent = new Recent<string, number>(2);
+  expect([recent.set('a', 1), recent.set('b', 2)]).toEqual([undefined, undefined]);
+  expect(recent.get('a')).toBe(1);
+  expect(recent.set('c', 3)).toBe(2);
+  expect(recent.set('a', 4)).toBeUndefined();
+  expect([recent.get('b'), ...recent.values(), recent.size]).toEqual([undefined, 3, 4, 2]);
+  recent.clear();
+  expect(recent.size).toBe(0);
+});

@@ -1,0 +1,74 @@
+/** Goal: counts of calls are exact however they are added up, quantiles are right to a step, and nonsense is told from counts. */
+import { expect, test } from 'vitest';
+import {
+  boundMs,
+  CallTimes,
+  type CallTimesRow,
+  callTimesProblem,
+  LAST_STEP,
+} from '../../../src/lib/latency-histogram.js';
+
+const STEP = 2 ** (1 / 4);
+/** From 0.05 ms to two minutes, evenly by octave. */
+const DURATIONS = Array.from({ length: 1_000 }, (_, i) => 0.05 * 2 ** (((i * 7_919) % 1_000) / 47));
+
+function timesOf(durations: readonly number[]): CallTimes {
+  const times = new CallTimes();
+  for (const [i, ms] of durations.entries()) times.add(ms, i % 10 === 0);
+  return times;
+}
+
+test('a thousand calls: counts and the longest are exact, quantiles right to a step', () => {
+  const times = timesOf(DURATIONS);
+  const sorted = [...DURATIONS].sort((a, b) => a - b);
+  expect(times).toMatchObject({ count: 1_000, failures: 100 });
+  expect(times.maxUs).toBe(Math.round(sorted.at(-1)! * 1_000));
+  for (const share of [0.01, 0.25, 0.5, 0.9, 0.99, 1]) {
+    const exact = sorted[Math.ceil(share * 1_000) - 1]!;
+    const shown = times.quantileMs(share);
+    const isLong = exact > boundMs(LAST_STEP - 1);
+    expect(shown).toBeGreaterThanOrEqual(exact * 0.999);
+    if (!isLong) expect(shown).toBeLessThanOrEqual(Math.max(0.1, exact * STEP * 1.001));
+  }
+});
+
+test('parts add up to what the whole would have been, over the wire or not', () => {
+  const whole = timesOf(DURATIONS);
+  const sum = new CallTimes();
+  for (let i = 0; i < 1_000; i += 100) sum.merge(timesOf(DURATIONS.slice(i, i + 100)).row);
+  expect(sum.row).toEqual(whole.row);
+  expect(callTimesProblem(sum.row, 1_000)).toBeUndefined();
+});
+
+test('what is no duration counts as none', () => {
+  const times = new CallTimes();
+  for (const ms of [Number.NaN, -1, Number.POSITIVE_INFINITY, 0]) times.add(ms, false);
+  expect(times.row).toEqual({ failures: 0, clientErrors: 0, sumUs: 0, maxUs: 0, steps: [0, 4] });
+  expect(new CallTimes().quantileMs(0.5)).toBe(0);
+});
+
+const GOOD: CallTimesRow = {
+  failures: 1,
+  clientErrors: 0,
+  sumUs: 3_000,
+  maxUs: 2_000,
+  steps: [14, 1, 18, 1],
+};
+
+test.each<[string, Partial<CallTimesRow>]>([
+  ['no calls', { steps: [] }],
+  ['a step without a count', { steps: [18] }],
+  ['a count of none', { steps: [18, 0] }],
+  ['a step that there is not', { steps: [LAST_STEP + 1, 1] }],
+  ['a step twice', { steps: [18, 1, 18, 1] }],
+  ['steps that fall', { steps: [18, 1, 14, 1] }],
+  ['more than anybody makes', { steps: [18, 1_001] }],
+  ['more failures than calls', { failures: 3 }],
+  ['more failures and client errors than calls', { clientErrors: 2 }],
+  ['a sum below the longest', { sumUs: 1_999 }],
+  ['a sum above what the longest allows', { sumUs: 4_001 }],
+  ['a longest that is in no step', { maxUs: 3_000 }],
+])('%s is nonsense', (_, odd) => {
+  expect(callTimesProblem(GOOD, 1_000)).toBeUndefined();
+  expect(callTimesProblem({ ...GOOD, ...odd }, 1_000)).toBeDefined();
+});

@@ -1,0 +1,61 @@
+/** Hashes against published vectors of MurmurHash3_x86_32, and mixing against the avalanche criterion. */
+import { expect, test } from 'vitest';
+import { hash32, mix } from '../../../src/lib/murmur3.js';
+import { seeded } from '../client/balancers/support.js';
+
+test.each([
+  ['', 0, 0],
+  ['', 1, 0x514e28b7],
+  ['', 0xffffffff, 0x81f16f39],
+  ['test', 0, 0xba6bd213],
+  ['test', 0x9747b28c, 0x704b81dc],
+  ['Hello, world!', 0, 0xc0363e43],
+  ['Hello, world!', 0x9747b28c, 0x24884cba],
+  ['The quick brown fox jumps over the lazy dog', 0, 0x2e4ff723],
+  ['The quick brown fox jumps over the lazy dog', 0x9747b28c, 0x2fa826cd],
+  ['aaaa', 0x9747b28c, 0x5a97808a],
+  ['aaa', 0x9747b28c, 0x283e0130],
+  ['aa', 0x9747b28c, 0x5d211726],
+  ['a', 0x9747b28c, 0x7fa09ea6],
+  ['ππππππππ', 0x9747b28c, 0xd58063c1],
+])('%j with seed %i hashes as everywhere', (text, seed, hash) => {
+  expect(hash32(text, seed)).toBe(hash);
+});
+
+test('takes any text: longer than the buffer, beyond the plane, half a pair', () => {
+  const texts = ['x'.repeat(341), 'x'.repeat(342), 'x'.repeat(100_000), '𝒳'.repeat(170), '\ud800'];
+  const hashes = texts.map((text) => hash32(text));
+  expect(new Set(hashes).size).toBe(texts.length);
+  expect(hash32('\ud800')).toBe(hash32('\ufffd'));
+  expect(hash32(`${'x'.repeat(341)}y`)).not.toBe(hash32(`${'x'.repeat(341)}z`));
+});
+
+/** Of all pairs of an input and an output bit, how often one flips the other: the furthest off a half. */
+function worstBias(hash: (a: number, b: number) => number, flipsFirst: boolean): number {
+  const random = seeded(3);
+  const trials = 4_000;
+  const flips = Array.from({ length: 32 }, () => new Array<number>(32).fill(0));
+  for (let trial = 0; trial < trials; trial++) {
+    const [a, b] = [random.below(2 ** 32), random.below(2 ** 32)];
+    const before = hash(a, b);
+    for (let bit = 0; bit < 32; bit++) {
+      const after = flipsFirst ? hash(a ^ (1 << bit), b) : hash(a, b ^ (1 << bit));
+      for (let out = 0; out < 32; out++) flips[bit]![out]! += ((before ^ after) >>> out) & 1;
+    }
+  }
+  return Math.max(...flips.flat().map((count) => Math.abs(count / trials - 0.5)));
+}
+
+test('mixing lets each bit of either move each bit of it in half the cases', () => {
+  expect(worstBias(mix, true)).toBeLessThan(0.05);
+  expect(worstBias(mix, false)).toBeLessThan(0.05);
+});
+
+test('mixing small numbers spreads them over all of the range', () => {
+  const buckets = new Array<number>(64).fill(0);
+  for (let a = 0; a < 100; a++) {
+    for (let b = 0; b < 100; b++) buckets[mix(a, b) >>> 26]!++;
+  }
+  const chi = buckets.reduce((sum, count) => sum + (count - 156.25) ** 2 / 156.25, 0);
+  expect(chi).toBeLessThan(63 + 4 * Math.sqrt(2 * 63));
+});

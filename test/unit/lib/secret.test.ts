@@ -1,0 +1,27 @@
+import { inspect } from 'node:util';
+import { expect, test } from 'vitest';
+import { Secret } from '../../../src/lib/secret.js';
+
+const SHOWN = '•••';
+const secret = new Secret('swordfish');
+
+test.each<[string, () => string]>([
+  ['in a template', () => `${secret}`],
+  ['joined to a text', () => `it is ${['', secret].join('')}`],
+  ['as JSON', () => JSON.stringify({ token: secret, deep: [secret] })],
+  ['inspected, hidden fields too', () => inspect({ secret }, { showHidden: true, depth: 9 })],
+  ['as the cause of an error', () => inspect(new Error('failed', { cause: { secret } }))],
+  ['as a property of an error', () => inspect(Object.assign(new Error('failed'), { secret }))],
+  ['copied field by field', () => `${inspect({ ...secret })}${SHOWN}`],
+  ['as a key of an object', () => inspect({ [String(secret)]: 1 })],
+])('a secret shows nothing of itself %s', (_, shown) => {
+  expect(shown()).toContain(SHOWN);
+  expect(shown()).not.toContain('sword');
+});
+
+test('a secret is given to whoever asks for it by name', () => {
+  expect(secret.reveal()).toBe('swordfish');
+  const bytes = new Secret(Buffer.from('swordfish'));
+  expect(inspect(bytes)).toBe(SHOWN);
+  expect(String(bytes.reveal())).toBe('swordfish');
+});

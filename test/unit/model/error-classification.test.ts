@@ -1,0 +1,169 @@
+/** What errors say, in the forms that Node, its libraries and grpc-js give them. */
+import { describe, expect, test } from 'vitest';
+import {
+  limitIn,
+  nameLimit,
+  resultOf,
+  resultOfGrpcStatus,
+  resultOfValue,
+  wasRefused,
+} from '../../../src/model/error-classification.js';
+
+const emfile = { code: 'EMFILE', syscall: 'connect', port: 80 };
+const late = { name: 'TimeoutError', code: 23 };
+const metadata = {};
+
+describe('of the instance an error says', () => {
+  test.each([
+    ['a connection that broke', { code: 'ECONNRESET' }, 'error'],
+    ['anything that is thrown', new Error('no'), 'error'],
+    ['text', 'no', 'error'],
+    ['nothing', undefined, 'error'],
+
+    ['no descriptors left', emfile, 'cancelled'],
+    ['no descriptors left, by fetch', { message: 'fetch failed', cause: emfile }, 'cancelled'],
+    ['no descriptors left, at both addresses', { errors: [emfile, emfile] }, 'cancelled'],
+    ['no ports left', { code: 'EADDRNOTAVAIL' }, 'cancelled'],
+    [
+      'no IPv6 here, and refused by IPv4',
+      { errors: [{ code: 'EADDRNOTAVAIL' }, { code: 'ECONNREFUSED' }] },
+      'error',
+    ],
+    [
+      'no descriptors left, by grpc-js',
+      {
+        code: 14,
+        details: 'No connection established. Last error: Error: connect EMFILE 127.0.0.1:9',
+        metadata,
+      },
+      'cancelled',
+    ],
+    ['no descriptors left at the server', { code: 13, details: 'open EMFILE', metadata }, 'error'],
+
+    [
+      '404 of axios',
+      { name: 'AxiosError', code: 'ERR_BAD_REQUEST', response: { status: 404 } },
+      'client_error',
+    ],
+    ['404 of got', { name: 'HTTPError', response: { statusCode: 404 } }, 'client_error'],
+    ['404 of undici', { code: 'UND_ERR_RESPONSE', statusCode: 404 }, 'client_error'],
+    ['404 of superagent', { status: 404 }, 'client_error'],
+    [
+      '404, wrapped',
+      { message: 'no such order', cause: { response: { status: 404 } } },
+      'client_error',
+    ],
+    ['304 of axios', { code: 'ERR_BAD_RESPONSE', response: { status: 304 } }, 'ok'],
+    ['429', { status: 429 }, 'client_error'],
+    ['503', { response: { status: 503 } }, 'error'],
+    ['an answer that broke off', { code: 'ECONNRESET', response: { statusCode: 200 } }, 'error'],
+    ['NOT_FOUND', { code: 5, details: 'no order', metadata }, 'client_error'],
+    ['UNAVAILABLE', { code: 14, details: 'Connection dropped', metadata }, 'error'],
+    ['DEADLINE_EXCEEDED', { code: 4, details: 'Deadline exceeded', metadata }, 'error'],
+
+    ['an abort by signal', { name: 'AbortError', code: 20 }, 'cancelled'],
+    ['an abort of node:http', { name: 'AbortError', code: 'ABORT_ERR' }, 'cancelled'],
+    ['an abort of axios', { name: 'CanceledError', code: 'ERR_CANCELED' }, 'cancelled'],
+    ['CANCELLED', { code: 1, details: 'Cancelled on client', metadata }, 'cancelled'],
+    ['a time that was up', late, 'error'],
+    ['a time that was up, of node:http', { name: 'AbortError', cause: late }, 'error'],
+    ['a time that was up, of axios', { name: 'AxiosError', code: 'ECONNABORTED' }, 'error'],
+  ])('%s', (_, error, expected) => {
+    expect(resultOf(error)).toBe(expected);
+  });
+});
+
+const throwing = (name: string, others = {}): object =>
+  Object.defineProperty({ ...others }, name, {
+    get() {
+      throw new Error(`${name} is not readable`);
+    },
+  });
+
+test.each([
+  ['status', { statusCode: 404 }, 'client_error'],
+  ['response', { status: 404 }, 'client_error'],
+  ['code', {}, 'error'],
+  ['cause', {}, 'error'],
+])(
+  'an error whose getter for %s throws is classified by its other fields',
+  (name, others, result) => {
+    expect(resultOf(throwing(name, others))).toBe(result);
+  },
+);
+
+test.each<[string, unknown, string]>([
+  ['a 500 response', new Response('', { status: 500 }), 'error'],
+  ['statusCode 503', { statusCode: 503 }, 'error'],
+  ['status 499', { status: 499 }, 'client_error'],
+  ['status 400', { status: 400 }, 'client_error'],
+  ['status 399', { status: 399 }, 'ok'],
+  ['a status that is text', { status: '500' }, 'ok'],
+  ['a text status beside a statusCode', { status: 'failed', statusCode: 500 }, 'error'],
+  ['a nested status', { response: { status: 500 }, cause: { status: 500 } }, 'ok'],
+  ['a getter that throws', throwing('status'), 'ok'],
+  ['a number', 500, 'ok'],
+  ['null', null, 'ok'],
+  ['undefined', undefined, 'ok'],
+])('a returned value is classified by its own numeric status: %s', (_, value, result) => {
+  expect(resultOfValue(value)).toBe(result);
+});
+
+test('gRPC error statuses are client errors unless they are failures or CANCELLED', () => {
+  const codes = Array.from({ length: 17 }, (_, code) => code);
+  const having = (result: string) => codes.filter((code) => resultOfGrpcStatus(code) === result);
+  expect(having('ok')).toEqual([0]);
+  expect(having('error')).toEqual([2, 4, 13, 14, 15]);
+  expect(having('client_error')).toEqual([3, 5, 6, 7, 8, 9, 10, 11, 12, 16]);
+});
+
+test('a predicate decides what is a failure, and a 4xx that it accepts stays a client error', () => {
+  const classifiers = [resultOf, resultOfValue<unknown>];
+  for (const classify of classifiers) {
+    expect(classify({ status: 404 }, () => true)).toBe('error');
+    expect(classify({ status: 404 }, () => false)).toBe('client_error');
+    expect(classify({ status: 503 }, () => false)).toBe('ok');
+  }
+  expect(resultOfGrpcStatus(5, () => true)).toBe('error');
+  expect(resultOfGrpcStatus(14, () => false)).toBe('ok');
+});
+
+describe('a limit of the caller', () => {
+  test('stands in the error, wherever that is shown, once', () => {
+    const error = new TypeError('fetch failed', { cause: emfile });
+    nameLimit(error);
+    nameLimit(error);
+    expect(error.message).toBe(`fetch failed: ${limitIn(emfile)}`);
+    expect(error.message).toContain('ulimit');
+    expect(error.stack!.split('\n')[0]).toBe(`TypeError: ${error.message}`);
+  });
+
+  test('is not said of other errors, nor forced upon those that cannot be changed', () => {
+    const other = new Error('reset');
+    const frozen = Object.freeze(new Error('fetch failed', { cause: emfile }));
+    for (const error of [other, frozen, emfile, undefined]) nameLimit(error);
+    expect([other.message, frozen.message]).toEqual(['reset', 'fetch failed']);
+  });
+});
+
+describe('a refusal', () => {
+  test.each([
+    ['a code', { code: 'ECONNREFUSED' }, true],
+    ['a cause', { cause: { cause: { code: 'EHOSTUNREACH' } } }, true],
+    ['all addresses', { errors: [{ code: 'ECONNREFUSED' }, { code: 'ENETUNREACH' }] }, true],
+    ['one address of two', { errors: [{ code: 'ECONNREFUSED' }, { code: 'ECONNRESET' }] }, false],
+    ['a reset', { code: 'ECONNRESET' }, false],
+    ['a call of grpc-js', { code: 14, details: 'No connection established. Last error: …' }, true],
+    ['a call of grpc-js that was under way', { code: 14, details: 'Connection dropped' }, false],
+    ['text', 'ECONNREFUSED', false],
+    ['nothing', undefined, false],
+  ])('by %s', (_, error, expected) => {
+    expect(wasRefused(error)).toBe(expected);
+  });
+
+  test('is looked for only so deep', () => {
+    const error: Record<string, unknown> = {};
+    error.cause = error;
+    expect(wasRefused(error)).toBe(false);
+  });
+});

@@ -1,0 +1,40 @@
+/** Goal: who has thousands waits for himself, others pass, and what is of one holder keeps its order. */
+import { expect, test } from 'vitest';
+import { Lanes } from '../../../src/admission/fair-share.js';
+
+function filled(): Lanes<string> {
+  const lanes = new Lanes<string>();
+  for (let i = 0; i < 5; i++) lanes.push('greedy', `greedy ${i}`);
+  for (let i = 0; i < 2; i++) lanes.push('ann', `ann ${i}`);
+  return lanes;
+}
+
+test('holders take turns, and what is of one keeps its order', () => {
+  const lanes = filled();
+  const taken = Array.from({ length: 3 }, () => lanes.take());
+  lanes.push('ben', 'ben 0');
+  while (lanes.length > 0) taken.push(lanes.take());
+  const after = ['greedy 0', 'ann 0', 'greedy 1', 'ann 1', 'greedy 2', 'ben 0', 'greedy 3'];
+  expect(taken).toEqual([...after, 'greedy 4']);
+  expect(lanes.take()).toBeUndefined();
+  expect(lanes.has('greedy')).toBe(false);
+});
+
+test('a turn lasts until it is enough, or nothing of him waits any more', () => {
+  const lanes = filled();
+  const isEnough = (item: string) => item.endsWith('2');
+  expect(lanes.takeUntil(isEnough)).toEqual(['greedy 0', 'greedy 1', 'greedy 2']);
+  expect(lanes.takeUntil(isEnough)).toEqual(['ann 0', 'ann 1']);
+  expect([...lanes]).toEqual(['greedy 3', 'greedy 4']);
+});
+
+test('who may not go on now is passed over, and loses nothing', () => {
+  const lanes = filled();
+  const isAnn = (holder: string) => holder === 'ann';
+  expect(lanes.takeUntil(() => true, isAnn)).toEqual(['ann 0']);
+  expect(lanes.takeUntil(() => true, isAnn)).toEqual(['ann 1']);
+  expect(lanes.some(isAnn)).toBe(false);
+  expect(lanes.takeUntil(() => true, isAnn)).toEqual([]);
+  expect(lanes.length).toBe(5);
+  expect(lanes.take()).toBe('greedy 0');
+});

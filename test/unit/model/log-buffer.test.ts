@@ -1,0 +1,48 @@
+/** Goal: the last warnings of a member are there for whoever asks it, in little room, and its log misses none. */
+import { expect, test } from 'vitest';
+import { LOG_LINE_CHARACTERS_MAX, LOG_LINES_KEPT_MAX } from '../../../src/model/limits.js';
+import { RecentLog } from '../../../src/model/log-buffer.js';
+import { lackNotice } from '../../../src/server/condition-logger.js';
+
+function setting() {
+  const written: string[] = [];
+  const note = (_: object, message: string) => void written.push(message);
+  let now = 0;
+  const log = new RecentLog({ debug: note, info: note, warn: note, error: note }, () => ++now);
+  return { log, written };
+}
+
+test('warnings and errors are remembered with their name and fields, the rest is only written', () => {
+  const { log, written } = setting();
+  log.info({ peer: 'r2' }, 'linked');
+  log.warn({ event: 'peer.down', peer: 'r2' }, 'peer is down');
+  log.error({ event: 'member.failed', err: new Error('no room') }, 'stops');
+  expect(written).toEqual(['linked', 'peer is down', 'stops']);
+  expect(log.since(0)).toEqual([
+    { time: 1, level: 'warn', event: 'peer.down', text: 'peer is down (peer r2)' },
+    { time: 2, level: 'error', event: 'member.failed', text: 'stops (err no room)' },
+  ]);
+  expect(log.since(2)).toHaveLength(1);
+});
+
+test('a field that the message tells already is not repeated', () => {
+  const { log } = setting();
+  const why = 'token:shop lacks "write /x"';
+  const who = 'ip:10.0.0.7 token:shop';
+  const clock = { nowMs: () => 0 };
+  const notice = lackNotice({ logger: log, clock, metrics: { lacked: () => {} } });
+  notice({ identities: who.split(' '), why, isRefused: true });
+  expect(log.since(0)[0]!.text).toMatchInlineSnapshot(
+    `"refused: token:shop lacks "write /x" (who ip:10.0.0.7 token:shop)"`,
+  );
+});
+
+test('a log that repeats itself keeps its last lines, and long ones are cut', () => {
+  const { log } = setting();
+  for (let i = 0; i < LOG_LINES_KEPT_MAX + 10; i++)
+    log.warn({ event: 'call.failed', stack: 'x'.repeat(10_000) }, `${i}`);
+  const lines = log.since(0);
+  expect(lines).toHaveLength(LOG_LINES_KEPT_MAX);
+  expect(lines[0]!.text.startsWith('10 ')).toBe(true);
+  expect(lines[0]!.text).toHaveLength(LOG_LINE_CHARACTERS_MAX);
+});

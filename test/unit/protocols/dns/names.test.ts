@@ -1,0 +1,119 @@
+/** Goal: names mean what the document says, whatever services are called. */
+import { expect, test } from 'vitest';
+import { asRevision } from '../../../../src/model/ids.js';
+import { chosen, targetsOf } from '../../../../src/protocols/dns/instances.js';
+import { type Directory, meaningOf } from '../../../../src/protocols/dns/names.js';
+import { instance } from '../../../support/instance.js';
+
+function directoryOf(...services: string[]): Directory {
+  return {
+    find: (name) => services.find((one) => one === name),
+    endsSome: (name) => services.some((one) => one.endsWith(`.${name}`)),
+  };
+}
+
+const PLACE = { type: 'place' };
+const web = (choice = '', service = 'web') => ({ type: 'service', service, choice });
+
+test.each([
+  ['', PLACE],
+  ['web', web()],
+  ['canary.web', web('canary')],
+  ['v1.2.web', web('v1.2')],
+  ['_web._tcp', web()],
+  ['_web._udp', web()],
+  ['_web._canary', web('canary')],
+  ['primary.web', web('primary')],
+  ['_my.shop._tcp', web('', 'my.shop')],
+  ['my.shop', web('', 'my.shop')],
+  ['first.my.shop', web('first', 'my.shop')],
+  ['shop', PLACE],
+  ['_tcp', PLACE],
+  ['addr', PLACE],
+  ['ns.addr', { type: 'members' }],
+  ['7f00000b.addr', { type: 'address', address: [127, 0, 0, 11] }],
+  ['7f00000.addr', undefined],
+  ['_grpc_config.web', { type: 'terms', service: 'web' }],
+  ['_nobody._tcp', undefined],
+  ['nobody', undefined],
+  ['web.nobody', undefined],
+])('%s', (name, meaning) => {
+  expect(meaningOf(name, directoryOf('web', 'my.shop'))).toEqual(meaning);
+});
+
+const UP = ['a', 'b', 'c'].map((id, i) =>
+  instance({ id, address: `10.0.0.${i + 1}`, port: 80, revision: i + 1 } as never),
+);
+const with_ = (changes: Readonly<Record<string, object>>) =>
+  UP.map((one) => ({ ...one, ...changes[one.id] }));
+const idsOf = (...asked: Parameters<typeof chosen>) =>
+  chosen(...asked)
+    .map(({ id }) => id)
+    .join('');
+
+test('only those that are UP are told, suspects among them: too many fell silent at once for that to be true', () => {
+  expect(idsOf(with_({ a: { state: 'DRAINING' }, b: { suspect: true } }), '')).toBe('bc');
+  expect(idsOf(with_({ a: { state: 'STARTING' }, b: { state: 'DOWN' } }), '')).toBe('c');
+});
+
+test('the first one that lives works, the others are spares', () => {
+  expect(idsOf(UP, 'first')).toBe('a');
+  expect(idsOf(with_({ a: { state: 'DRAINING' } }), 'first')).toBe('b');
+  expect(idsOf(with_({ a: { suspect: true } }), 'first')).toBe('b');
+  expect(
+    idsOf(with_({ a: { suspect: true }, b: { suspect: true }, c: { suspect: true } }), 'first'),
+  ).toBe('');
+});
+
+test('the primary is the one that took the role last: the one before may not know it yet', () => {
+  const role = { tags: { role: 'primary' } };
+  expect(idsOf(UP, 'primary')).toBe('');
+  expect(idsOf(with_({ b: role }), 'primary')).toBe('b');
+  expect(idsOf(with_({ a: { ...role, revision: 9 }, b: role }), 'primary')).toBe('a');
+  expect(idsOf(with_({ a: role, b: { ...role, suspect: true, revision: 9 } }), 'primary')).toBe(
+    'a',
+  );
+});
+
+test.each(['a', 'b', 'c'])(
+  'of several primaries, %s is chosen if it took the role last, whatever the registration order',
+  (latest) => {
+    const primaries = UP.map((one, i) => ({
+      ...one,
+      tags: { role: 'primary' },
+      createRevision: asRevision(i + 1),
+      revision: asRevision(one.id === latest ? 20 : 10 + i),
+    }));
+    expect(idsOf(primaries, 'primary')).toBe(latest);
+  },
+);
+
+test('tags are found by name, by name and value, and roles by their value alone', () => {
+  const tagged = with_({
+    a: { tags: { version: '8' } },
+    b: { tags: { Canary: '' } },
+    c: { tags: { role: 'replica' } },
+  });
+  const found = ['version-8', 'version=8', 'canary', 'replica', 'role-replica', 'version', '8'];
+  expect(found.map((tag) => idsOf(tagged, tag))).toEqual(['a', 'a', 'b', 'c', 'c', '', '']);
+});
+
+test('weights are 256 times those that HAProxy takes, which end at 256, and nobody is told only zeros', () => {
+  const weights = (...given: number[]) =>
+    targetsOf(
+      chosen(
+        given.map((weight) => instance({ address: '10.0.0.1', weight })),
+        '',
+      ),
+    ).map(({ weight }) => weight);
+  expect(weights(100, 50, 1)).toEqual([25_600, 12_800, 256]);
+  expect(weights(1_000, 500, 1)).toEqual([65_280, 32_640, 65]);
+  expect(weights(100, 0)).toEqual([25_600]);
+  expect(weights(0, 0)).toEqual([256, 256]);
+  expect(weights(1e9, 1e-9)).toEqual([65_280, 1]);
+});
+
+test('an instance that is registered by the name of a host has no address here', () => {
+  const targets = targetsOf([instance({ address: 'db.example' }), instance({ address: '::1' })]);
+  expect(targets.map(({ address }) => address.length)).toEqual([16]);
+});

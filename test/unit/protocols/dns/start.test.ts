@@ -1,0 +1,64 @@
+/** Goal: a member that does not know the services yet says so. "There is no such name" would be believed, and empty every proxy. */
+import { decode, encode } from 'dns-packet';
+import { beforeEach, expect, test } from 'vitest';
+import { DNS_WAITING_MAX } from '../../../../src/model/limits.js';
+import { DnsDoor } from '../../../../src/protocols/dns/handler.js';
+import { portsOf } from '../../../../src/protocols/environment.js';
+import type { Delivery, Sink } from '../../../../src/server/service.js';
+import { question } from '../../../support/protocols/dns/ask.js';
+import { memberWith } from '../../../support/protocols/member.js';
+import {
+  advanceUntilSettled,
+  useVirtualTimers,
+  virtualTime,
+} from '../../../support/virtual-timers.js';
+
+beforeEach(useVirtualTimers);
+
+/** A member that no leader has spoken to, until it is told so. */
+function newcomer() {
+  const context = memberWith({ confirmationAgeMs: Number.POSITIVE_INFINITY });
+  const sinks: Sink[] = [];
+  const attachment = { submit() {}, acknowledge() {}, identify() {}, read() {}, close() {} };
+  const attach = (_: unknown, sink: Sink) => {
+    sinks.push(sink);
+    return attachment as never;
+  };
+  const door = new DnsDoor({
+    ...context,
+    service: { ...context.service, attach },
+    ports: portsOf(virtualTime),
+  });
+  const ask = async (name: string) => {
+    const asker = door.askers.receive('127.0.0.1', 0);
+    if (typeof asker === 'string') throw new Error(asker);
+    const answer = await door.answer({ message: encode(question(name, 'A')), asker });
+    return (decode(answer!) as { readonly rcode?: string }).rcode;
+  };
+  const deliver = (...batch: readonly object[]) => {
+    for (const sink of sinks) sink.deliver(batch as readonly Delivery[]);
+  };
+  return { door, ask, deliver };
+}
+
+const EMPTY = { type: 'snapshot', nodes: [], complete: true, restarted: false };
+
+test('a question waits for the services to be known, and fails when that takes too long', async () => {
+  const { door, ask, deliver } = newcomer();
+  const waiting = ask('web.rollcall.internal');
+  deliver(EMPTY);
+  expect(await advanceUntilSettled(waiting)).toBe('SERVFAIL');
+  const coming = ask('web.rollcall.internal');
+  deliver({ type: 'live', revision: 1 });
+  expect(await coming).toBe('NXDOMAIN');
+  door.close();
+});
+
+test('no more wait than there is room for: the others fail at once', async () => {
+  const { door, ask, deliver } = newcomer();
+  const waiting = Array.from({ length: DNS_WAITING_MAX }, () => ask('web.rollcall.internal'));
+  expect(await ask('web.rollcall.internal')).toBe('SERVFAIL');
+  deliver(EMPTY, { type: 'live', revision: 1 });
+  expect(new Set(await Promise.all(waiting))).toEqual(new Set(['NXDOMAIN']));
+  door.close();
+});

@@ -1,0 +1,204 @@
+/** Goal: what dns-packet writes is read as it is meant, what is written here it reads as meant, and nothing else passes for a question. */
+
+import type { Packet, RecordType, StringRecordType } from 'dns-packet';
+import {
+  AUTHORITATIVE_ANSWER,
+  decode,
+  encode,
+  RECURSION_DESIRED,
+  TRUNCATED_RESPONSE,
+} from 'dns-packet';
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { HEADER_BYTES, RCODE, TYPE } from '../../../../../src/protocols/dns/wire/codes.js';
+import { writeAnswer, writeRefusal } from '../../../../../src/protocols/dns/wire/message.js';
+import { type Question, readQuestion } from '../../../../../src/protocols/dns/wire/question.js';
+import { type Content, writeReply } from '../../../../../src/protocols/dns/wire/reply.js';
+import { propertyRuns } from '../../../../support/property-runs.js';
+
+const LABEL = fc.stringMatching(/^[A-Za-z0-9_=-]{1,63}$/);
+const NAME = fc.array(LABEL, { minLength: 1, maxLength: 8 }).map((labels) => labels.join('.'));
+
+function ask(name: string, type: RecordType, takes?: number): Buffer {
+  const opt = { type: 'OPT', name: '.', udpPayloadSize: takes, flags: 0, options: [] } as const;
+  return encode({
+    type: 'query',
+    id: 7,
+    flags: RECURSION_DESIRED,
+    questions: [{ type, name }],
+    additionals: takes === undefined ? [] : [opt as never],
+  });
+}
+
+function read(message: Buffer): Question {
+  const question = readQuestion(message);
+  if (question === undefined || 'refusal' in question) throw new Error('it was not understood');
+  return question;
+}
+
+test('every question of dns-packet is read as it is meant', () => {
+  fc.assert(
+    fc.property(
+      NAME,
+      fc.constantFrom('A', 'AAAA', 'SRV'),
+      fc.option(fc.integer({ min: 1, max: 65_535 })),
+      (name, type, takes) => {
+        fc.pre(name.length <= 253);
+        const message = ask(name, type as RecordType, takes ?? undefined);
+        expect(read(message)).toEqual({
+          name: name.toLowerCase(),
+          type: TYPE[type as keyof typeof TYPE],
+          end: HEADER_BYTES + name.length + 2 + 4,
+          isExtended: takes !== null,
+          takes: Math.max(takes ?? 0, 512),
+        });
+      },
+    ),
+  );
+});
+
+test('bytes at random are no question, or one that lies within them', () => {
+  const some = ask('web.rollcall.internal', 'SRV', 1232);
+  const changed = fc
+    .array(fc.tuple(fc.nat(some.length - 1), fc.nat(255)), { maxLength: 6 })
+    .map((changes) => {
+      const bytes = Buffer.from(some);
+      for (const [at, byte] of changes) bytes[at] = byte;
+      return bytes;
+    });
+  const cut = fc.nat(some.length).map((length) => some.subarray(0, length));
+  const any = fc.uint8Array({ maxLength: 600 }).map((bytes) => Buffer.from(bytes));
+  fc.assert(
+    fc.property(fc.oneof(changed, cut, any), (message) => {
+      const question = readQuestion(message);
+      if (question === undefined) return;
+      expect(question.end).toBeLessThanOrEqual(message.length);
+      if (!('refusal' in question)) return;
+      const refusal = writeRefusal(message, question);
+      expect(refusal.length).toBeLessThanOrEqual(message.length + 11);
+      expect(refusal.readUInt16BE(0)).toBe(message.readUInt16BE(0));
+    }),
+    { numRuns: propertyRuns(5_000) },
+  );
+});
+
+const REFUSED: readonly (readonly [string, (message: Buffer) => Buffer, number | undefined])[] = [
+  ['an answer, which could go back and forth for ever', (m) => set(m, 2, 0x80), undefined],
+  ['less than a header', (m) => m.subarray(0, 11), undefined],
+  ['an update', (m) => set(m, 2, 5 << 3), RCODE.notImplemented],
+  ['two questions', (m) => set(m, 5, 2), RCODE.malformed],
+  ['no question', (m) => set(m, 5, 0), RCODE.malformed],
+  ['a name that refers to itself', (m) => set(set(m, 12, 0xc0), 13, 12), RCODE.malformed],
+  ['a label without end', (m) => set(m, 12, 63), RCODE.malformed],
+  ['half a question', (m) => m.subarray(0, -2), RCODE.malformed],
+  ['bytes after the question', (m) => Buffer.concat([m, Buffer.of(0)]), RCODE.malformed],
+  ['a record that is not there', (m) => set(m, 11, 1), RCODE.malformed],
+  ['a name of another class', (m) => set(m, m.length - 1, 3), RCODE.refused],
+  ['a transfer of the zone', (m) => set(m, m.length - 3, TYPE.AXFR), RCODE.refused],
+  ['what is new in the zone', (m) => set(set(m, m.length - 3, TYPE.IXFR), 9, 1), RCODE.refused],
+];
+
+function set(message: Buffer, at: number, byte: number): Buffer {
+  const changed = Buffer.from(message);
+  changed[at] = byte;
+  return changed;
+}
+
+test.each(REFUSED)('%s is refused', (_, change, code) => {
+  const message = change(ask('web.rollcall.internal', 'A'));
+  const question = readQuestion(message);
+  if (code === undefined) return expect(question).toBeUndefined();
+  expect(question).toMatchObject({ refusal: code });
+});
+
+test('a later version of EDNS is told which one there is', () => {
+  const message = ask('web', 'A', 1232);
+  message[message.length - 5] = 1;
+  const refusal = decode(writeRefusal(message, readQuestion(message) as never));
+  expect(refusal.additionals).toMatchObject([{ type: 'OPT', extendedRcode: 1, ednsVersion: 0 }]);
+});
+
+const CONTENT: Content = {
+  rcode: RCODE.ok,
+  answers: [1, 2, 3].map((i) => ({
+    data: { type: 'service', weight: 256 * i, port: 80 + i, target: `0a00000${i}.addr.r` },
+  })),
+  authority: [],
+  additional: [1, 2, 3].map((i) => ({
+    owner: `0a00000${i}.addr.r`,
+    data: { type: 'address', address: [10, 0, 0, i] },
+  })),
+};
+
+function answer(
+  message: Buffer,
+  content: Content,
+  bytesMax = 4096,
+  turn = 0,
+): Packet & { bytes: Buffer } {
+  const question = read(message);
+  const nameBytes = question.end - HEADER_BYTES - 4;
+  const reply = writeReply(content, { nameBytes, bytesMax, ttl: 1 });
+  const bytes = writeAnswer(message, question, { reply, turn });
+  return { ...decode(bytes), bytes };
+}
+
+test('dns-packet reads what is written', () => {
+  const told = answer(ask('_Web._tcp.r', 'SRV', 1232), CONTENT);
+  expect(told.id).toBe(7);
+  expect(told.flags! & AUTHORITATIVE_ANSWER).toBe(AUTHORITATIVE_ANSWER);
+  expect(told.questions).toMatchObject([{ name: '_Web._tcp.r', type: 'SRV' }]);
+  expect(told.answers).toMatchObject(
+    [1, 2, 3].map((i) => ({
+      ...{ name: '_Web._tcp.r', type: 'SRV', ttl: 1 },
+      data: { priority: 1, weight: 256 * i, port: 80 + i, target: `0a00000${i}.addr.r` },
+    })),
+  );
+  expect(told.additionals).toMatchObject([
+    ...[1, 2, 3].map((i) => ({ name: `0a00000${i}.addr.r`, type: 'A', data: `10.0.0.${i}` })),
+    { type: 'OPT' },
+  ]);
+});
+
+test('a target is written out: Go refuses the whole answer otherwise', () => {
+  const { bytes } = answer(ask('_web._tcp.r', 'SRV'), CONTENT);
+  expect(bytes.includes(Buffer.from('\x080a000001\x04addr\x01r\x00', 'latin1'))).toBe(true);
+});
+
+test('what does not fit is left out by whole records, additional ones first, and only a missing answer is said', () => {
+  const message = ask('_web._tcp.r', 'SRV');
+  const whole = answer(message, CONTENT).bytes.length + 11;
+  let shown = 6;
+  for (let bytesMax = whole; bytesMax > 40; bytesMax -= 1) {
+    const told = answer(message, CONTENT, bytesMax);
+    expect(told.bytes.length).toBeLessThanOrEqual(bytesMax);
+    const [answers, others] = [told.answers!.length, told.additionals!.length];
+    expect(Boolean(told.flags! & TRUNCATED_RESPONSE)).toBe(answers < 3);
+    if (others > 0) expect(answers).toBe(3);
+    expect(answers + others).toBeLessThanOrEqual(shown);
+    shown = answers + others;
+  }
+  expect(shown).toBe(0);
+});
+
+test('addresses take turns, unless some are missing', () => {
+  const addresses = [1, 2, 3].map((i) => ({
+    data: { type: 'address', address: [10, 0, 0, i] } as const,
+  }));
+  const content: Content = { ...CONTENT, answers: addresses, isTurned: true };
+  const message = ask('web.r', 'A', 1232);
+  const order = (bytesMax: number, turn: number) =>
+    answer(message, content, bytesMax, turn)
+      .answers!.map((one) => String((one as { data: string }).data).slice(-1))
+      .join('');
+  expect([0, 1, 2, 3].map((turn) => order(4096, turn))).toEqual(['123', '231', '312', '123']);
+  const short = 12 + 11 + 11 + 2 * 16;
+  expect([0, 1].map((turn) => order(short, turn))).toEqual(['12', '12']);
+});
+
+test('types have the numbers that dns-packet knows', () => {
+  for (const [name, type] of Object.entries(TYPE)) {
+    if (name === 'OPT') continue;
+    expect(ask('a', name as StringRecordType).readUInt16BE(15)).toBe(type);
+  }
+});

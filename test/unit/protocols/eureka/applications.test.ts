@@ -1,0 +1,41 @@
+/** Goal: a list of thousands holds up nobody else at a member, and is right wherever it is cut. */
+import { expect, test } from 'vitest';
+import { systemTime } from '../../../../src/lib/time/system-clock.js';
+import { writeAll } from '../../../../src/protocols/eureka/applications.js';
+import { instance } from '../../../support/instance.js';
+
+const COUNTS = { a: 250, b: 100, c: 0, B: 1, d: 749 };
+
+test('a long list is written in pieces, between which others have their turn', async () => {
+  const services = new Map(
+    Object.entries(COUNTS).map(([service, count]) => {
+      const own = Array.from({ length: count }, (_, i) =>
+        instance({ service, id: `${service}${i}` }),
+      );
+      return [service, own] as const;
+    }),
+  );
+  let turns = 0;
+  let isOver = false;
+  const turn = () => {
+    turns++;
+    if (!isOver) setImmediate(turn);
+  };
+  setImmediate(turn);
+  const text = (
+    await writeAll({ services, splits: new Map(), changed: 7 }, 'json', systemTime)
+  ).toString();
+  isOver = true;
+  expect(turns).toBeGreaterThanOrEqual(10);
+  const { application, ...marks } = JSON.parse(text).applications;
+  expect(marks).toEqual({ versions__delta: '7', apps__hashcode: 'UP_1100_' });
+  const lengths = application.map((one: { name: string; instance: object[] }) => [
+    one.name,
+    one.instance.length,
+  ]);
+  expect(lengths).toEqual([
+    ['A', 250],
+    ['B', 101],
+    ['D', 749],
+  ]);
+});

@@ -1,0 +1,29 @@
+/** Eureka clients compute `apps__hashcode` themselves and refetch everything on a mismatch. */
+import { expect, test } from 'vitest';
+import { systemTime } from '../../../../src/lib/time/system-clock.js';
+import { type Format, writeAll } from '../../../../src/protocols/eureka/applications.js';
+import { instance } from '../../../support/instance.js';
+
+/** Neither this order, nor its reverse, nor the order of the counts or states is the expected one. */
+const STATES = {
+  web: ['STARTING', 'UP', 'DOWN', 'UP'],
+  api: ['DRAINING', 'UP', 'DOWN'],
+} as const;
+const HASHCODE = 'DOWN_2_OUT_OF_SERVICE_1_STARTING_1_UP_3_';
+
+test.each<[Format, string]>([
+  ['json', `"apps__hashcode":"${HASHCODE}"`],
+  ['xml', `<apps__hashcode>${HASHCODE}</apps__hashcode>`],
+])(
+  'apps__hashcode in %s counts all applications by status, alphabetically',
+  async (format, field) => {
+    const services = new Map(
+      Object.entries(STATES).map(([service, states]) => [
+        service,
+        states.map((state, i) => instance({ service, id: `${service}-${i}`, state })),
+      ]),
+    );
+    const body = await writeAll({ services, splits: new Map(), changed: 1 }, format, systemTime);
+    expect(body.toString()).toContain(field);
+  },
+);

@@ -1,0 +1,31 @@
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { framed, MessageReader } from '../../../../src/protocols/grpc/wire/call.js';
+
+const MAX = 300;
+
+test('messages are the same however their bytes are cut', () => {
+  const message = fc.uint8Array({ maxLength: MAX }).map((bytes) => Buffer.from(bytes));
+  const sizes = fc.array(fc.integer({ min: 1, max: 200 }), { minLength: 1 });
+  fc.assert(
+    fc.property(fc.array(message, { maxLength: 8 }), sizes, (messages, lengths) => {
+      const bytes = Buffer.concat(messages.map(framed));
+      const reader = new MessageReader(MAX);
+      const read: Buffer[] = [];
+      for (let at = 0, i = 0; at < bytes.length; i++) {
+        const end = at + lengths[i % lengths.length]!;
+        read.push(...reader.read(bytes.subarray(at, end))!);
+        at = end;
+      }
+      expect(read).toEqual(messages);
+    }),
+  );
+});
+
+test('a message that is too long is refused by its length, before it comes', () => {
+  const head = framed(Buffer.alloc(MAX + 1)).subarray(0, 5);
+  expect(new MessageReader(MAX).read(head)).toBeUndefined();
+  const cut = new MessageReader(MAX);
+  expect(cut.read(head.subarray(0, 3))).toEqual([]);
+  expect(cut.read(head.subarray(3))).toBeUndefined();
+});

@@ -1,0 +1,73 @@
+import { expect, test, vi } from 'vitest';
+import {
+  HTTP_ANSWER_AT_ONCE_BYTES_MAX,
+  HTTP_CACHED_BODIES_MAX,
+  HTTP_CACHED_BODIES_SIZE_FACTOR,
+  HTTP_INSTANCES_AT_ONCE_MAX,
+  HTTP_RESPONSES_AT_ONCE_MAX,
+} from '../../../../src/model/limits.js';
+import {
+  BodyCache,
+  encodeInSlices,
+  separated,
+} from '../../../../src/protocols/http-common/bodies.js';
+import { Turns } from '../../../../src/protocols/http-common/request-limits.js';
+
+/** An event loop whose turns the test runs. */
+function manualLoop() {
+  const deferred: (() => void)[] = [];
+  const turn = async () => {
+    for (const run of deferred.splice(0)) run();
+    await new Promise(setImmediate);
+  };
+  return { defer: (run: () => void) => void deferred.push(run), turn };
+}
+
+test('encodeInSlices encodes one slice in each turn of the event loop', async () => {
+  const loop = manualLoop();
+  const items = Array.from({ length: 2.5 * HTTP_INSTANCES_AT_ONCE_MAX }, (_, i) => i);
+  const textOf = vi.fn(String);
+  const body = encodeInSlices(separated(items, textOf, ','), loop);
+  expect(textOf).toHaveBeenCalledTimes(HTTP_INSTANCES_AT_ONCE_MAX);
+  await loop.turn();
+  expect(textOf).toHaveBeenCalledTimes(2 * HTTP_INSTANCES_AT_ONCE_MAX);
+  await loop.turn();
+  expect(String(await body)).toBe(items.join());
+});
+
+test('BodyCache encodes once for each list and key, also for concurrent requests', async () => {
+  const [cache, list] = [new BodyCache(), {}];
+  const encode = vi.fn(async () => Buffer.from('x'));
+  await Promise.all([cache.get(list, 'a', encode), cache.get(list, 'a', encode)]);
+  expect(encode).toHaveBeenCalledTimes(1);
+  await Promise.all([cache.get(list, 'b', encode), cache.get({}, 'a', encode)]);
+  expect(encode).toHaveBeenCalledTimes(3);
+});
+
+test.each([
+  ['small', 1, HTTP_CACHED_BODIES_MAX],
+  ['large', 2 * HTTP_ANSWER_AT_ONCE_BYTES_MAX, HTTP_CACHED_BODIES_SIZE_FACTOR],
+])('BodyCache evicts the oldest of too many %s bodies', async (_, bytes, kept) => {
+  const [cache, list] = [new BodyCache(), {}];
+  const encode = vi.fn(async () => Buffer.alloc(bytes));
+  for (let key = 0; key <= kept; key++) await cache.get(list, `${key}`, encode);
+  encode.mockClear();
+  await cache.get(list, '1', encode);
+  expect(encode).not.toHaveBeenCalled();
+  await cache.get(list, '0', encode);
+  expect(encode).toHaveBeenCalledTimes(1);
+});
+
+test.each([
+  ['small', 10, HTTP_RESPONSES_AT_ONCE_MAX],
+  ['large', HTTP_ANSWER_AT_ONCE_BYTES_MAX, 1],
+])('Turns resumes a bounded number of %s responses in each turn', async (_, bytes, perTurn) => {
+  const loop = manualLoop();
+  const turns = new Turns(loop, { share: Number.POSITIVE_INFINITY });
+  let resumed = 0;
+  for (let i = 0; i < 100; i++) void turns.wait(bytes).then(() => resumed++);
+  await loop.turn();
+  expect(resumed).toBe(perTurn);
+  await loop.turn();
+  expect(resumed).toBe(2 * perTurn);
+});

@@ -1,0 +1,117 @@
+/** Raw node writes bypass validation: no instance may make a shared response unreadable. */
+import fc from 'fast-check';
+import { SaxesParser } from 'saxes';
+import { expect, test } from 'vitest';
+import { settingsOf } from '../../../src/catalog/service-view.js';
+import { fieldsOf } from '../../../src/catalog/split.js';
+import { decodeSpec } from '../../../src/codec/instance.js';
+import { systemTime } from '../../../src/lib/time/system-clock.js';
+import type { Instance } from '../../../src/model/instance.js';
+import { checksBody, serviceBody, servicesBody } from '../../../src/protocols/consul/lists.js';
+import { chosen, targetsOf } from '../../../src/protocols/dns/instances.js';
+import { writeAll } from '../../../src/protocols/eureka/applications.js';
+import { instance } from '../../support/instance.js';
+
+const SPLIT = { tag: 'version', value: '2', weight: 50, seed: 's' };
+const GOOD = instance({ service: 'web', id: 'good', address: '10.0.0.1' });
+
+const name = fc.constantFrom('__proto__', 'constructor', 'consul', 'eureka', '@class', 'a b');
+const number = fc.constantFrom(Number.MAX_VALUE, Number.MIN_VALUE, 1e21, 2 ** 32 - 1, 0.5, 0, -1);
+const anything = fc.oneof(
+  fc.jsonValue({ maxDepth: 2 }),
+  fc.string({ unit: 'binary' }),
+  fc.array(name),
+  number,
+);
+
+/** A valid object in which some fields have arbitrary values. */
+function corrupted(valid: object, fields: readonly string[]) {
+  const changes = fc.dictionary(fc.constantFrom(...fields), anything, { maxKeys: 2 });
+  return changes.map((changed) => ({ ...valid, ...changed }));
+}
+
+function tagText(valid: object, fields: readonly string[]) {
+  const json = fc.oneof({ arbitrary: corrupted(valid, fields), weight: 4 }, anything);
+  return json.map((value) => JSON.stringify(value));
+}
+
+const arbitraryInstance = fc
+  .record({
+    consul: tagText({ id: 'x', from: '', tags: [], meta: [] }, [
+      'id',
+      'tags',
+      'meta',
+      'maintenance',
+      'probes',
+    ]),
+    eureka: tagText({}, ['hostName', 'ipAddr', 'homePageUrl', 'durationInSecs', 'dirtyAt']),
+    tags: fc.dictionary(name, anything),
+    json: corrupted({ address: '10.0.0.2', port: 1 }, [
+      'weight',
+      'registrationTimeUTC',
+      'zone',
+      'state',
+      'suspect',
+      'protocol',
+      'ports',
+      'basePath',
+    ]),
+  })
+  .map(({ consul, eureka, tags, json }) => {
+    const text = JSON.stringify({ ...json, tags: { ...tags, consul, eureka, version: '2' } });
+    return instance(decodeSpec('web', 'bad', Buffer.from(text))!);
+  });
+
+function check(assertion: (instances: readonly Instance[]) => Promise<void> | void) {
+  const property = fc.asyncProperty(arbitraryInstance, async (bad) => assertion([GOOD, bad, bad]));
+  return fc.assert(property, { numRuns: 300 });
+}
+
+const catalogOf = (instances: readonly Instance[]) => ({
+  services: new Map([['web', instances]]),
+  splits: new Map([['web', SPLIT]]),
+  changed: 1,
+});
+const parse = async (body: Promise<Buffer>) => JSON.parse(String(await body));
+const areStrings = (values: unknown[]) => values.every((value) => typeof value === 'string');
+const isInt32 = (value: number) => (value | 0) === value;
+
+test('Consul lists keep their field types beside an arbitrary instance', () =>
+  check(async (instances) => {
+    const set = { instances, settings: { ...settingsOf(undefined), fields: fieldsOf(SPLIT) } };
+    const query = { endpoint: 'health', tags: [], passingOnly: false } as const;
+    const entries = await parse(serviceBody(set, query, systemTime));
+    expect(entries[0].Checks[0].Status).toBe('passing');
+    for (const { Service } of entries) {
+      const { ID, Tags, Meta, Weights } = Service;
+      expect([ID, ...Tags, ...Object.values(Meta)]).toSatisfy(areStrings);
+      expect(Weights.Passing).toSatisfy(isInt32);
+      expect(Object.keys(Meta)).not.toContain('consul');
+    }
+    await serviceBody(set, { ...query, tags: ['x'] }, systemTime);
+    const catalog = catalogOf(instances);
+    expect((await parse(servicesBody(catalog, systemTime))).web).toSatisfy(areStrings);
+    expect(await parse(checksBody(catalog, 'any', systemTime))).toHaveLength(3);
+  }));
+
+test('Eureka lists keep their field types beside an arbitrary instance', () =>
+  check(async (instances) => {
+    const catalog = { ...catalogOf(instances), splits: new Map() };
+    const { applications } = await parse(writeAll(catalog, 'json', systemTime));
+    for (const entry of applications.application[0].instance) {
+      expect([entry.hostName, entry.ipAddr, entry.homePageUrl]).toSatisfy(areStrings);
+      expect(entry.leaseInfo.durationInSecs).toSatisfy(isInt32);
+      expect(entry.leaseInfo.registrationTimestamp).toSatisfy(Number.isSafeInteger);
+      expect(entry.lastDirtyTimestamp).toMatch(/^\d{1,16}$/);
+      for (const key of ['@class', 'consul', 'eureka'])
+        expect(Object.keys(entry.metadata)).not.toContain(key);
+    }
+    new SaxesParser().write(String(await writeAll(catalog, 'xml', systemTime))).close();
+  }));
+
+test('SRV weights stay in range beside an arbitrary instance', () =>
+  check((instances) => {
+    const weights = targetsOf(chosen(instances, '', { split: SPLIT })).map(({ weight }) => weight);
+    expect(weights.length).toBeGreaterThan(0);
+    for (const weight of weights) expect(weight >= 1 && weight <= 65_535).toBe(true);
+  }));

@@ -1,0 +1,66 @@
+/** Goal: calls that come by the hundred in one turn do not hold up the event loop, and none is lost or overtaken. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { beforeEach, expect, it, vi } from 'vitest';
+import { CLIENTS_TURN_MS_MAX } from '../../../src/model/limits.js';
+import { Beginnings } from '../../../src/protocols/request-scheduler.js';
+import { useVirtualTimers, virtualTime } from '../../support/virtual-timers.js';
+
+beforeEach(useVirtualTimers);
+
+const CALLS = 100;
+
+function work(ms: number): void {
+  vi.advanceTimersByTime(ms);
+}
+
+it('begins a few milliseconds of calls a turn, all of them in order', async () => {
+  const beginnings = new Beginnings(virtualTime);
+  const begun: number[] = [];
+  const begin = (call: number) =>
+    beginnings.add('token:ann', () => {
+      work(0.5);
+      begun.push(call);
+    });
+  for (let call = 0; call < CALLS; call++) begin(call);
+  const atOnce = begun.length;
+  expect(atOnce).toBeGreaterThan(0);
+  // One that comes later has to wait behind them.
+  begin(CALLS);
+  let most = 0;
+  while (begun.length <= CALLS) {
+    const before = begun.length;
+    await nextTurn();
+    most = Math.max(most, begun.length - before);
+  }
+  const perTurnMax = CLIENTS_TURN_MS_MAX / 0.5;
+  expect(Math.max(atOnce, most)).toBeLessThanOrEqual(perTurnMax);
+  expect(begun).toEqual(Array.from({ length: CALLS + 1 }, (_, call) => call));
+});
+
+it('begins a single call at once', async () => {
+  const beginnings = new Beginnings(virtualTime);
+  for (let turn = 0; turn < 3; turn++) {
+    let hasBegun = false;
+    beginnings.add('token:ann', () => {
+      hasBegun = true;
+    });
+    expect(hasBegun).toBe(true);
+    await nextTurn();
+  }
+});
+
+it('begins a call of somebody who has one before those of somebody who has a hundred', async () => {
+  const beginnings = new Beginnings(virtualTime);
+  const begun: string[] = [];
+  const add = (holder: string) =>
+    beginnings.add(holder, () => {
+      work(0.5);
+      begun.push(holder);
+    });
+  for (let call = 0; call < CALLS; call++) add('token:greedy');
+  const atOnce = begun.length;
+  add('token:ann');
+  while (!begun.includes('token:ann')) await nextTurn();
+  expect(begun.indexOf('token:ann') - atOnce).toBeLessThanOrEqual(1);
+  while (begun.length <= CALLS) await nextTurn();
+});

@@ -1,0 +1,16 @@
+/** The token of a member's data directory is good for whoever comes from the member's own machine, and for nobody else. */
+import { expect, test } from 'vitest';
+import { isFromThisMachine } from '../../../src/protocols/listener.js';
+
+test.each([
+  ['127.0.0.1', '127.0.0.2', true],
+  ['127.0.0.1', '127.0.0.1', true],
+  ['::ffff:127.0.0.1', '::ffff:127.0.0.2', true],
+  ['::1', '::1', true],
+  ['10.0.0.1', '10.0.0.1', true],
+  ['10.0.0.2', '10.0.0.1', false],
+  ['::ffff:10.0.0.2', '::ffff:10.0.0.1', false],
+  [undefined, undefined, false],
+])('whoever comes from %s to %s is on this machine: %s', (remoteAddress, localAddress, isHere) => {
+  expect(isFromThisMachine({ remoteAddress, localAddress })).toBe(isHere);
+});

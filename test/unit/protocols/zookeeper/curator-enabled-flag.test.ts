@@ -1,0 +1,224 @@
+/** Which instances read as not `enabled`, after any sequence of changes, and what that costs. */
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { effectiveEndpoints } from '../../../../src/catalog/routing.js';
+import { fieldsOf, splitOf } from '../../../../src/catalog/split.js';
+import {
+  decodeInstance,
+  SERVICES_ROOT,
+  servicePath,
+  suspectData,
+} from '../../../../src/codec/instance.js';
+import { encodeSettings } from '../../../../src/codec/settings.js';
+import type { EventType, TreeEvent } from '../../../../src/model/event.js';
+import { asRevision, asSessionId } from '../../../../src/model/ids.js';
+import type { TreeNode } from '../../../../src/model/node.js';
+import { NO_SETTINGS } from '../../../../src/model/settings.js';
+import { Enabled } from '../../../../src/protocols/zookeeper/curator-enabled-flag.js';
+import { statFrom } from '../../../../src/rpc/convert.js';
+import type { Delivery, Request, Service, Sink } from '../../../../src/server/service.js';
+import { instanceNode } from '../../../support/instance.js';
+
+const WEB = servicePath('web');
+const READER = asSessionId(7);
+
+interface Fields {
+  readonly version: string;
+  readonly isUp: boolean;
+  readonly weight?: number;
+  readonly suspect?: 'restored' | 'probe' | undefined;
+}
+
+/** A tree with one service, of which a member tells as it does any other caller. */
+class Rig {
+  readonly nodes = new Map<string, TreeNode>();
+  /** Paths that callers were told of since they were looked at last. */
+  told: string[] = [];
+  readonly enabled: Enabled;
+  #sink: Sink | undefined;
+  readonly #watches = new Map<number, string>();
+  #later: (() => void)[] = [];
+  readonly #timers = new Set<() => void>();
+  /** Snapshots of the service's instances that were requested. */
+  loads = 0;
+  #revision = 1;
+  #fields: Record<string, string> = {};
+
+  constructor() {
+    const attach = (_: unknown, sink: Sink) => {
+      this.#sink = sink;
+      const submit = (requests: readonly Request[]) => requests.forEach(this.#take);
+      return { submit, close: () => this.#watches.clear() };
+    };
+    const after = (_: number, act: () => void) => {
+      this.#timers.add(act);
+      return () => this.#timers.delete(act);
+    };
+    const ports = { defer: (act: () => void) => this.#later.push(act), after };
+    const fault = (error: unknown) => {
+      throw error;
+    };
+    const service = { attach } as unknown as Service;
+    this.enabled = new Enabled({ service, fault, ports: ports as never }, (paths) => {
+      this.told.push(...paths);
+    });
+    this.enabled.begin();
+    this.#settle();
+  }
+
+  get isWatchingService(): boolean {
+    return [...this.#watches.values()].includes(WEB);
+  }
+
+  fail(): void {
+    this.enabled.fail();
+    this.#settle();
+  }
+
+  runTimers(): void {
+    const due = [...this.#timers];
+    this.#timers.clear();
+    for (const act of due) act();
+    this.#settle();
+  }
+
+  split(weight: number | undefined): void {
+    this.#fields =
+      weight === undefined ? {} : fieldsOf({ tag: 'version', value: '8', weight, seed: 's' });
+    this.#revision++;
+    this.#tell('changed', this.#web);
+  }
+
+  /** Undefined: it leaves. */
+  put(id: string, fields: Fields | undefined): void {
+    const modifyRevision = asRevision(++this.#revision);
+    const state = fields?.isUp === false ? 'DOWN' : 'UP';
+    const tags = { version: fields?.version ?? '' };
+    const weight = fields?.weight ?? 100;
+    const plain = instanceNode({ service: 'web', id, state, tags, weight }, { modifyRevision });
+    const mark = fields?.suspect === 'probe' ? ({ source: 'probe' } as const) : undefined;
+    const node = fields?.suspect ? { ...plain, data: suspectData(plain.data, mark)! } : plain;
+    const before = this.nodes.get(node.path);
+    if (fields !== undefined) this.nodes.set(node.path, node);
+    else if (!this.nodes.delete(node.path)) return;
+    const type = before === undefined ? 'created' : 'changed';
+    this.#tell(fields === undefined ? 'deleted' : type, node);
+  }
+
+  /** Ids that callers find enabled, and those that they should. */
+  get shown() {
+    const seen = [...this.nodes.values()].filter((node) => {
+      const shown = this.enabled.shown(node.path, { type: 'node', node }, READER);
+      return JSON.parse(String(Buffer.from((shown as { node: TreeNode }).node.data))).enabled;
+    });
+    const all = [...this.nodes.values()].map((node) => decodeInstance(node)!);
+    const callable = all.filter(({ suspect, restored }) => !suspect || restored);
+    const split = splitOf({ fields: this.#fields });
+    const isUp = effectiveEndpoints(callable, split, { maxWeight: 'none' });
+    return { seen: seen.map(({ path }) => decodeInstance(this.nodes.get(path)!)!.id), isUp };
+  }
+
+  get #web(): TreeNode {
+    const data = encodeSettings({ ...NO_SETTINGS, fields: this.#fields });
+    const modifyRevision = asRevision(this.#revision);
+    return { path: WEB, data, stat: { ...statFrom(undefined), modifyRevision, version: 1 } };
+  }
+
+  #take = (request: Request): void => {
+    if (request.type === 'unwatch') this.#watches.delete(request.watch);
+    if (request.type !== 'watch') return;
+    const { watch, path } = request;
+    this.#watches.set(watch, path);
+    if (path === WEB) this.loads++;
+    const nodes = [...(path === SERVICES_ROOT ? [this.#web] : []), ...this.nodes.values()];
+    const parts = { complete: true, marked: true, isForeign: false, restarted: false };
+    const revision = asRevision(this.#revision);
+    this.#later.push(() => this.#deliver({ type: 'snapshot', watch, nodes, revision, ...parts }));
+  };
+
+  #tell(type: EventType, node: TreeNode): void {
+    const revision = asRevision(this.#revision);
+    const event: TreeEvent = { ...node, type, revision, ordinal: 0, cause: 'client', aclId: 0 };
+    for (const [watch, path] of this.#watches)
+      if (path === SERVICES_ROOT || node.path !== WEB)
+        this.#deliver({ type: 'events', watch, batch: { revision, events: [event] } as never });
+    this.#settle();
+  }
+
+  #deliver(delivery: Delivery): void {
+    this.#sink!.deliver([delivery]);
+  }
+
+  #settle(): void {
+    for (let act = this.#later.shift(); act; act = this.#later.shift()) act();
+  }
+}
+
+const fields = fc.record({
+  version: fc.constantFrom('7', '8'),
+  isUp: fc.constantFrom(true, true, false),
+  weight: fc.constantFrom(0, 0.5, 100),
+  suspect: fc.constantFrom(undefined, undefined, 'restored', 'probe'),
+});
+const put = fc.record({
+  id: fc.constantFrom('a', 'b', 'c', 'd', 'e'),
+  fields: fc.option(fields, { nil: undefined }),
+});
+const split = fc.record({
+  weight: fc.option(fc.constantFrom(0, 10, 40, 60, 100), { nil: undefined }),
+});
+
+const step = fc.oneof({ weight: 6, arbitrary: put }, split, fc.constant({ wait: true }));
+
+test('the enabled instances are the effective endpoints after every change', () => {
+  fc.assert(
+    fc.property(fc.array(step, { size: 'medium' }), (steps) => {
+      const rig = new Rig();
+      for (const step of steps) {
+        if ('id' in step) rig.put(step.id, step.fields);
+        else if ('wait' in step) rig.runTimers();
+        else rig.split(step.weight);
+        const { seen, isUp } = rig.shown;
+        expect(seen).toEqual(isUp.map(({ id }) => id));
+      }
+    }),
+  );
+});
+
+test('are told of when that changes, but not when they are gone', () => {
+  const rig = new Rig();
+  for (const [id, version] of [
+    ['a', '7'],
+    ['b', '8'],
+    ['c', '8'],
+  ] as const)
+    rig.put(id, { version, isUp: true });
+  rig.split(0);
+  expect(rig.told.splice(0)).toEqual([`${WEB}/b`, `${WEB}/c`]);
+  rig.put('b', undefined);
+  expect(rig.told).toEqual([]);
+  rig.put('a', undefined);
+  expect(rig.told).toEqual([`${WEB}/c`]);
+});
+
+test('a service is loaded once for a rollout at weight 0, and released after it', () => {
+  const rig = new Rig();
+  rig.put('a', { version: '7', isUp: true });
+  expect(rig.loads).toBe(0);
+  for (const id of ['b', 'c', 'd'])
+    for (const weight of [0, 100]) rig.put(id, { version: '7', isUp: true, weight });
+  expect([rig.loads, rig.isWatchingService]).toEqual([1, true]);
+  rig.runTimers();
+  expect(rig.isWatchingService).toBe(false);
+});
+
+test('an instance that gained weight while the watches had failed is enabled after the retry', () => {
+  const rig = new Rig();
+  rig.put('a', { version: '7', isUp: true });
+  rig.put('b', { version: '7', isUp: true, weight: 0 });
+  rig.fail();
+  rig.put('b', { version: '7', isUp: true });
+  expect(rig.shown.seen).toEqual(['a']);
+  rig.runTimers();
+  expect(rig.shown.seen).toEqual(['a', 'b']);
+});

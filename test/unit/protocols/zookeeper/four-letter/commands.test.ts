@@ -1,0 +1,167 @@
+/**
+ * Goal: what reads ZooKeeper's four-letter words reads ours. Method: what a real one said to each, kept in
+ * `said.txt`. Every line that the door tells has the form of one that was told there, in the same order; what it
+ * does not have is left out.
+ */
+import { readFileSync } from 'node:fs';
+import { describe, expect, it } from 'vitest';
+import { answerWord, wordOf } from '../../../../../src/protocols/zookeeper/four-letter/commands.js';
+import type { WordFacts } from '../../../../../src/protocols/zookeeper/four-letter/stats.js';
+
+const SAID = new Map(
+  readFileSync(new URL('./said.txt', import.meta.url), 'utf8')
+    .split(/^=== /m)
+    .slice(1)
+    .map((section) => [section.slice(0, section.indexOf('\n')), section] as const)
+    .map(([word, section]) => [word, section.slice(word.length + 1, -1)]),
+);
+const WORDS = [...SAID.keys()].filter((word) => word.length === 4);
+
+const CLIENT = {
+  ...{ isRead: true, queued: 2, timeoutMs: 10_000, establishedAt: 1_797_608_626_430 },
+  latency: { min: 0, average: 11.5, max: 37 },
+  last: { type: 'getData', xid: 9, atMs: 3_018_943.2, tookMs: 1.4 },
+} as const;
+const FACTS: WordFacts = {
+  version: '0.1.0',
+  mode: 'follower',
+  zxid: 0x1f4,
+  nodes: 10,
+  ephemerals: 4,
+  dataBytes: 238,
+  watches: 3,
+  descriptors: { open: 50, max: 20_000 },
+  sessions: 2,
+  proposals: { last: 92, min: 48, max: 102 },
+  members: 3,
+  sessionTimeoutMsMax: 40_000,
+  syncedFollowers: 2,
+  uptimeMs: 6455,
+  outstanding: 2,
+  received: 19,
+  sent: 18,
+  latency: { min: 0, average: 6.111_11, max: 36 },
+  connections: [
+    { ...CLIENT, address: '127.0.0.1:43798', received: 10, sent: 11, session: 171, lastZxid: 499 },
+    { ...CLIENT, address: '127.0.0.1:43856', received: 1, sent: 0, session: 0, lastZxid: 0 },
+  ],
+  watchers: [
+    { session: 171, paths: ['/missing', '/svc'] },
+    { session: 172, paths: ['/svc'] },
+  ],
+  owners: [
+    { session: 171, timeoutMs: 10_000, paths: ['/svc/e0', '/svc/i-0000000000'] },
+    { session: 172, timeoutMs: 10_000, paths: [] },
+  ],
+  stateBytes: 67_109_477,
+  logBytes: 67_109_477,
+  host: { name: 'localhost', port: 2181, os: 'Linux', architecture: 'x64', release: '6.1.0' },
+};
+
+/** Without values: numbers, versions, and whatever stands behind an equals sign or is a path. */
+function formOf(line: string): string {
+  return line
+    .replace(/3\.8\.0.*/, '#')
+    .replace(/^([\w.]+)=.*/, '$1=')
+    .replace(/^(\t?)\/[^ ]*$/, '$1/')
+    .replace(/0x[0-9a-f]+/g, '0x#')
+    .replace(/\d+(\.\d+)*/g, '#');
+}
+
+/** Of a connection each value has its place too. */
+const formsIn = (text: string) =>
+  text.split('\n').flatMap((line) => line.replace(/\)$/, '').split(',').map(formOf));
+
+/** Those of `ours` that do not follow among `theirs` on the ones before. */
+function strangers(ours: readonly string[], theirs: readonly string[]): string[] {
+  let at = 0;
+  return ours.filter((form) => {
+    const found = theirs.indexOf(form, at);
+    if (found >= 0) at = found + 1;
+    return found < 0;
+  });
+}
+
+/** Of `mntr`, what Telegraf's, Netdata's, Datadog's and OpenTelemetry's collectors have graphs for. */
+const SHOWN = [
+  ...['version', 'server_state', 'peer_state', 'znode_count', 'watch_count', 'ephemerals_count'],
+  ...['approximate_data_size', 'open_file_descriptor_count', 'max_file_descriptor_count'],
+  ...['num_alive_connections', 'outstanding_requests', 'packets_sent', 'packets_received'],
+  ...['min_latency', 'avg_latency', 'max_latency', 'synced_followers', 'pending_syncs'],
+  ...['last_proposal_size', 'min_proposal_size', 'max_proposal_size'],
+].map((name) => `zk_${name}`);
+
+const say = (word: string, facts: Partial<WordFacts> = {}) =>
+  [...answerWord(word, { ...FACTS, ...facts })!].join('');
+
+describe('a four-letter word', () => {
+  it.each(WORDS)('%s is answered in the form that ZooKeeper gives it', (word) => {
+    expect(strangers(formsIn(say(word)), formsIn(SAID.get(word)!))).toEqual([]);
+  });
+
+  it.each(['srvr', 'mntr'])('%s is answered by a leader as by one of ZooKeeper', (word) => {
+    const ours = formsIn(say(word, { mode: 'leader' })).sort();
+    expect(strangers(ours, formsIn(SAID.get(`${word}-leader`)!).sort())).toEqual([]);
+  });
+
+  it('tells what the member is', () => {
+    expect(say('srvr')).toBe(
+      [
+        'Zookeeper version: 3.8.0-rollcall-0.1.0',
+        'Latency min/avg/max: 0/6.1111/36',
+        'Received: 19',
+        'Sent: 18',
+        'Connections: 2',
+        'Outstanding: 2',
+        'Zxid: 0x1f4',
+        'Mode: follower',
+        'Node count: 10\n',
+      ].join('\n'),
+    );
+    expect(say('mntr', { mode: 'leader' })).toContain('\nzk_synced_followers\t2\n');
+  });
+
+  it('tells what dashboards of ZooKeeper show', () => {
+    const names = (text: string) => text.split('\n').map((line) => line.split('\t')[0]);
+    expect(names(say('mntr', { mode: 'leader' }))).toEqual(expect.arrayContaining(SHOWN));
+    expect(say('mntr')).toContain('\nzk_peer_state\tfollowing - broadcast\n');
+    expect(say('mntr')).toContain('\nzk_approximate_data_size\t238\n');
+    expect(say('mntr', { descriptors: undefined })).not.toContain('descriptor');
+  });
+
+  it('tells who is connected, watches, and owns what', () => {
+    expect(say('cons')).toBe(
+      ' /127.0.0.1:43798[1](queued=2,recved=10,sent=11,sid=0xab,lop=GETD,est=1797608626430,' +
+        'to=10000,lcxid=0x9,lzxid=0x1f3,lresp=3018943,llat=1,minlat=0,avglat=11,maxlat=37)\n' +
+        ' /127.0.0.1:43856[1](queued=2,recved=1,sent=0)\n\n',
+    );
+    expect(say('wchs')).toBe('2 connections watching 2 paths\nTotal watches:3\n');
+    expect(say('wchp')).toBe('/missing\n\t0xab\n/svc\n\t0xab\n\t0xac\n\n');
+    expect(say('dump')).toContain(
+      'Sessions with Ephemerals (1):\n0xab:\n\t/svc/e0\n\t/svc/i-0000000000\nConnections',
+    );
+  });
+
+  it('says so where there is no quorum', () => {
+    const mode = 'read-only';
+    expect(say('isro', { mode })).toBe('ro');
+    const [, second] = say('srvr', { mode }).split('\n');
+    expect(second).toBe('READ-ONLY mode; serving only read-only clients');
+  });
+
+  it('says that it is there, and no more, where nothing is served', () => {
+    const mode = undefined;
+    expect(say('ruok', { mode })).toBe('imok');
+    expect(say('isro', { mode })).toBe('null');
+    for (const word of ['srvr', 'mntr', 'cons', 'srst'])
+      expect(say(word, { mode })).toBe(
+        'This ZooKeeper instance is not currently serving requests\n',
+      );
+  });
+
+  it('stands where the length of the first frame would', () => {
+    for (const word of WORDS) expect(wordOf(Buffer.from(word).readInt32BE(0))).toBe(word);
+    for (const other of ['RUOK', 'GET ', '\xff\xff\xff\xff'])
+      expect(wordOf(Buffer.from(other, 'latin1').readInt32BE(0))).toBeUndefined();
+  });
+});

@@ -1,0 +1,86 @@
+/** Goal: what was taken from the writer stays as it was written, whatever is written next, and numbers fit. */
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { ReplyWriter } from '../../../../../src/protocols/zookeeper/jute/replies.js';
+import { readReply } from '../../../../support/jute.js';
+
+const GET_CHILDREN = 8;
+const SYNC = 9;
+
+function answer(writer: ReplyWriter, xid: number, text: string): void {
+  writer.reply(xid, 1);
+  writer.text(text);
+  writer.end();
+}
+
+/** Without the lengths before them. */
+function framesIn(bytes: Uint8Array): Uint8Array[] {
+  const frames: Uint8Array[] = [];
+  const view = Buffer.from(bytes);
+  for (let at = 0; at < view.length; ) {
+    const end = at + 4 + view.readInt32BE(at);
+    frames.push(bytes.subarray(at + 4, end));
+    at = end;
+  }
+  return frames;
+}
+
+const textsIn = (bytes: Uint8Array) => framesIn(bytes).map((one) => readReply(one, SYNC).fields[0]);
+
+describe('the writer of replies', () => {
+  it('carries text of any kind and length', () => {
+    const anyText = fc.array(fc.string({ unit: 'grapheme', maxLength: 200 }));
+    fc.assert(
+      fc.property(anyText, (texts) => {
+        const writer = new ReplyWriter();
+        for (const [i, text] of texts.entries()) answer(writer, i, text);
+        const expected = texts.map((value) => ({ type: 'text', value }));
+        expect(textsIn(writer.take())).toEqual(expected);
+      }),
+    );
+  });
+
+  it('writes over nothing that was taken', () => {
+    const writer = new ReplyWriter();
+    const texts = Array.from({ length: 3_000 }, (_, i) => `/${'x'.repeat(i % 90)}/${i}`);
+    const taken = texts.map((text, i) => {
+      answer(writer, i, text);
+      return writer.take();
+    });
+    expect(taken.flatMap(textsIn)).toEqual(texts.map((value) => ({ type: 'text', value })));
+    expect(writer.take().length).toBe(0);
+  });
+
+  it('grows in the middle of a frame', () => {
+    const names = Array.from({ length: 20_000 }, (_, i) => `instance-${i}`);
+    const writer = new ReplyWriter();
+    answer(writer, 1, 'before');
+    writer.take();
+    answer(writer, 2, 'first');
+    writer.reply(3, 1);
+    writer.names(names);
+    writer.end();
+    const [first, second] = framesIn(writer.take());
+    expect(readReply(first!, SYNC)).toMatchObject({ xid: 2, fields: [{ value: 'first' }] });
+    expect(readReply(second!, GET_CHILDREN)).toMatchObject({ xid: 3, fields: [{ value: names }] });
+  });
+
+  it('begins anew after a frame that was given up', () => {
+    const writer = new ReplyWriter();
+    writer.reply(1, 1);
+    writer.text('half');
+    writer.take();
+    answer(writer, 2, 'whole');
+    expect(textsIn(writer.take())).toEqual([{ type: 'text', value: 'whole' }]);
+  });
+
+  it('writes every zxid that a revision can be', () => {
+    fc.assert(
+      fc.property(fc.maxSafeInteger(), (zxid) => {
+        const writer = new ReplyWriter();
+        writer.error(1, zxid, -101);
+        expect(readReply(framesIn(writer.take())[0]!, 1)).toMatchObject({ zxid, code: -101 });
+      }),
+    );
+  });
+});

@@ -1,0 +1,159 @@
+/**
+ * Goal: whatever a client sends is read as ZooKeeper 3.8 reads it, or refused with the code it gives. Method:
+ * what a real server answered to the same bytes, and requests of every kind written by a client of our own.
+ */
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import {
+  decodeConnect,
+  decodeRequest,
+} from '../../../../../src/protocols/zookeeper/jute/requests.js';
+import {
+  buffer,
+  connectBytes,
+  flag,
+  int,
+  long,
+  requestBytes,
+  text,
+  vector,
+} from '../../../../support/jute.js';
+import { anyAsked, anyConnect } from './arbitraries.js';
+
+const XID = 7;
+const OPEN = vector([Buffer.concat([int(31), text('world'), text('anyone')])]);
+const ask = (opcode: number, ...fields: Buffer[]) =>
+  decodeRequest(Buffer.concat([int(XID), int(opcode), ...fields]));
+const create = (opcode: number, flags: number, ...more: Buffer[]) =>
+  ask(opcode, text('/a'), text('x'), OPEN, int(flags), ...more);
+const part = (opcode: number, ...fields: Buffer[]) =>
+  Buffer.concat([int(opcode), flag(false), int(-1), ...fields]);
+const END = Buffer.concat([int(-1), flag(true), int(-1)]);
+const BAD_UTF8 = buffer(Buffer.from([0x2f, 0xff]));
+
+/** None of Node's own buffers, which compare as something else. */
+const read = (...parts: Uint8Array[]) => decodeRequest(new Uint8Array(Buffer.concat(parts)));
+
+describe('a request', () => {
+  it('is what the client meant, of every kind', () => {
+    fc.assert(
+      fc.property(anyAsked, (asked) => {
+        expect(read(requestBytes(asked))).toEqual(asked);
+      }),
+    );
+  });
+
+  it('may be followed by what newer clients add', () => {
+    fc.assert(
+      fc.property(anyAsked, fc.uint8Array({ maxLength: 20 }), (asked, more) => {
+        expect(read(requestBytes(asked), more)).toEqual(asked);
+      }),
+    );
+  });
+
+  it('that is cut is refused, wherever it is cut', () => {
+    fc.assert(
+      fc.property(anyAsked, fc.nat(), (asked, at) => {
+        const bytes = requestBytes(asked);
+        const length = at % (bytes.length + 1);
+        const found = read(bytes.subarray(0, length));
+        if (length === bytes.length) expect(found).toEqual(asked);
+        else if (length < 8) expect(found).toBeUndefined();
+        else expect(found).toEqual({ xid: asked.xid, opcode: asked.opcode, code: -5 });
+      }),
+    );
+  });
+
+  it('without data has none', () => {
+    const read = ask(1, text('/a'), int(-1), OPEN, int(0));
+    expect(read).toMatchObject({ request: { path: '/a', data: new Uint8Array(0) } });
+  });
+
+  it('with text that is not UTF-8 names what no node is called', () => {
+    expect(ask(4, BAD_UTF8, flag(false))).toMatchObject({ request: { path: '/\ufffd' } });
+  });
+
+  it.each([
+    ['of an unknown operation', ask(55), -6],
+    ['to open a session that is open', decodeRequest(connectBytes(connect())), -6],
+    ['with a path of a negative length', ask(3, int(-2), flag(false)), -5],
+    ['with a path that is null', ask(3, int(-1), flag(false)), -5],
+    ['with a path longer than anything', ask(3, int(1e9), flag(false)), -5],
+    ['to create what no flags mean', create(1, 9), -8],
+    ['to create with negative flags', create(1, -1), -8],
+    ['to create a ttl node without a ttl', create(1, 5), -8],
+    ['to create another node with a ttl', create(21, 0, long(5)), -8],
+    ['to create another node with a ttl below 0', create(21, 0, long(-1)), -8],
+    ['to create a ttl node with a ttl of 0', create(21, 5, long(0)), -8],
+    ['to create a ttl node that outlives everybody', create(21, 5, long(2 ** 40)), -8],
+    ['with a billion entries of access', ask(1, text('/a'), text('x'), int(1e9), int(0)), -5],
+    ['for a multi that reads', ask(14, part(4, text('/'), flag(false)), END), -5],
+    ['for a multi of reads that writes', ask(22, part(2, text('/'), int(0)), END), -5],
+    ['for a multi without an end', ask(14), -5],
+    ['for a watch of a mode there is not', ask(106, text('/'), int(7)), -5],
+    ['to remove watches of a kind there is not', ask(18, text('/'), int(0)), -5],
+    ['to set a billion watches', ask(101, long(0), int(1e9)), -5],
+    ['to set persistent watches and none', ask(105, long(0), int(0), int(0), int(0)), -5],
+  ])('%s is refused as ZooKeeper refuses it', (_, read, code) => {
+    expect(read).toMatchObject({ code });
+    expect(read).not.toHaveProperty('request');
+  });
+
+  it('counts a negative number of entries as none', () => {
+    const read = ask(1, text('/a'), text('x'), int(-5), int(0));
+    expect(read).toMatchObject({ request: { acl: [] } });
+  });
+
+  it('that cannot be is known as such in a multi, so that the others keep their answers', () => {
+    const fields = (flags: number) => [text('/a'), text('x'), OPEN, int(flags)];
+    const read = ask(14, part(1, ...fields(7)), part(2, text('/a'), int(0)), END);
+    expect(read).toMatchObject({
+      request: { operations: [{ type: 'impossible' }, { type: 'delete' }] },
+    });
+  });
+
+  it('in a multi is answered with a stat when the kind of node has always been', () => {
+    const fields = (flags: number) => [text('/a'), text('x'), OPEN, int(flags)];
+    const read = ask(14, part(15, ...fields(0)), part(1, ...fields(4)), END);
+    expect(read).toMatchObject({
+      request: { operations: [{ withStat: false }, { nodeKind: 'container', withStat: true }] },
+    });
+  });
+});
+
+function connect(fields = {}) {
+  const password = new Uint8Array(16);
+  return {
+    ...{ lastZxidSeen: 0, timeoutMs: 10_000, session: 0, password, isReadOnly: false },
+    ...fields,
+  };
+}
+
+describe('the first message', () => {
+  it('is what the client meant, with and without the field that came later', () => {
+    fc.assert(
+      fc.property(anyConnect, (request) => {
+        const bytes = new Uint8Array(connectBytes(request));
+        expect(decodeConnect(bytes)).toEqual(request);
+      }),
+    );
+  });
+
+  it('that is cut is none', () => {
+    const bytes = connectBytes(connect({ isReadOnly: undefined }));
+    for (let length = 0; length < bytes.length; length++)
+      expect(decodeConnect(bytes.subarray(0, length)), String(length)).toBeUndefined();
+  });
+
+  it.each([-1, -(2 ** 62), 2 ** 62])('with the session %d names nobody’s', (session) => {
+    const read = decodeConnect(connectBytes(connect({ session })));
+    expect(read).toMatchObject({ session: Number.MAX_SAFE_INTEGER });
+  });
+
+  it('keeps nothing of the bytes it came in', () => {
+    const bytes = connectBytes(connect({ password: new Uint8Array(16).fill(1) }));
+    const read = decodeConnect(bytes)!;
+    bytes.fill(0);
+    expect(read.password).toEqual(new Uint8Array(16).fill(1));
+  });
+});

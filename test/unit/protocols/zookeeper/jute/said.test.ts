@@ -1,0 +1,127 @@
+/**
+ * Goal: the door speaks as ZooKeeper does, to the byte. Method: conversations of three real clients with a real
+ * server. What a client said, read by the door and written again by a client of our own, is the same bytes; what
+ * the server said, read by that client and written by the door, too.
+ */
+import { describe, expect, it } from 'vitest';
+import { asRevision, asSessionId } from '../../../../../src/model/ids.js';
+import type { NodeStat } from '../../../../../src/model/node.js';
+import {
+  EVENT_TYPES,
+  type EventType,
+} from '../../../../../src/protocols/zookeeper/jute/opcodes.js';
+import { ReplyWriter } from '../../../../../src/protocols/zookeeper/jute/replies.js';
+import {
+  decodeConnect,
+  decodeRequest,
+} from '../../../../../src/protocols/zookeeper/jute/requests.js';
+import {
+  connectBytes,
+  type Field,
+  readReply,
+  requestBytes,
+  type ZooKeeperStat,
+} from '../../../../support/jute.js';
+import { CLIENTS, readSaid, type Said } from '../../../../support/protocols/zookeeper/jute/said.js';
+
+const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
+/** Its fields are never read: it is always refused. */
+const RECONFIG = 16;
+
+function saidAgain({ frame, isConnect }: Said): Buffer {
+  if (isConnect) return connectBytes(decodeConnect(frame)!);
+  const asked = decodeRequest(frame);
+  if (asked === undefined || 'code' in asked) throw new Error(`cannot read ${hex(frame)}`);
+  return requestBytes(asked);
+}
+
+function statOf(stat: ZooKeeperStat): NodeStat {
+  return {
+    createRevision: asRevision(stat.czxid),
+    modifyRevision: asRevision(stat.mzxid),
+    childrenRevision: asRevision(stat.pzxid),
+    createTime: stat.ctime,
+    modifyTime: stat.mtime,
+    version: stat.version,
+    createCount: (stat.cversion + stat.numChildren) / 2,
+    aclVersion: stat.aversion,
+    owner: asSessionId(stat.ephemeralOwner),
+    dataLength: stat.dataLength,
+    childCount: stat.numChildren,
+    kind: stat.ephemeralOwner === 0 ? 'persistent' : 'ephemeral',
+    ttlMs: 0,
+    ordinal: 0,
+    sequence: 0,
+    incarnation: asRevision(0),
+  };
+}
+
+function writeField(writer: ReplyWriter, field: Field): void {
+  if (field.type === 'stat') writer.stat(statOf(field.value));
+  else if (field.type === 'acl') writer.acl(field.value);
+  else if (field.type === 'names') writer.names(field.value);
+  else if (field.type === 'bytes') writer.bytes(field.value);
+  else if (field.type === 'text') writer.text(field.value);
+  else if (field.type === 'int') writer.int(field.value);
+  else if (field.type === 'failed') writer.failedResult(field.code);
+  else {
+    writer.result(field.opcode);
+    for (const part of field.fields) writeField(writer, part);
+  }
+}
+
+function answeredAgain(writer: ReplyWriter, frame: Buffer, opcode: number): void {
+  const { xid, zxid, code, fields } = readReply(frame, opcode);
+  if (code !== 0) return writer.error(xid, zxid, code);
+  writer.reply(xid, zxid);
+  for (const field of fields) writeField(writer, field);
+  if (opcode === 14 || opcode === 22) writer.endResults();
+  writer.end();
+}
+
+function toldAgain(writer: ReplyWriter, frame: Buffer): void {
+  const { zxid, fields } = readReply(frame, 0);
+  const [kind, , path] = fields.map((field) => 'value' in field && field.value);
+  const type = Object.entries(EVENT_TYPES).find(([, number]) => number === kind)![0] as EventType;
+  writer.event({ type, path: path as string, zxid });
+}
+
+function connectedAgain(writer: ReplyWriter, frame: Buffer): void {
+  const password = frame.subarray(20, 36);
+  const [timeoutMs, session] = [frame.readInt32BE(4), Number(frame.readBigInt64BE(8))];
+  writer.connected({ timeoutMs, session, password, isReadOnly: frame[36] === 1 });
+}
+
+describe.each(CLIENTS)('a conversation of the %s client', (client) => {
+  const said = readSaid(client);
+
+  it('is understood, all of it', () => {
+    const requests = said.filter(
+      ({ by, isConnect, frame }) =>
+        by === 'client' && (isConnect || frame.readInt32BE(4) !== RECONFIG),
+    );
+    expect(requests.map((one) => hex(saidAgain(one)))).toEqual(
+      requests.map(({ frame }) => hex(frame)),
+    );
+  });
+
+  it('is answered with the same bytes', () => {
+    const opcodes = new Map<string, number>();
+    const writer = new ReplyWriter();
+    const expected: Buffer[] = [];
+    for (const { connection, by, frame, isConnect } of said) {
+      const xid = frame.readInt32BE(0);
+      const key = `${connection} ${xid}`;
+      if (by === 'client') opcodes.set(key, frame.readInt32BE(4));
+      else {
+        if (isConnect) connectedAgain(writer, frame);
+        else if (xid === -1) toldAgain(writer, frame);
+        else answeredAgain(writer, frame, opcodes.get(key)!);
+        const length = Buffer.alloc(4);
+        length.writeInt32BE(frame.length);
+        expected.push(length, frame);
+      }
+    }
+    expect(hex(writer.take())).toBe(hex(Buffer.concat(expected)));
+  });
+});

@@ -1,0 +1,24 @@
+/** The cost of applying the routing rule to a service that changes. */
+import { expect, test } from 'vitest';
+import { ServiceRouting } from '../../../../src/protocols/zookeeper/service-routing.js';
+
+test('a join under a split reads no more tags in a large service than in a small one', () => {
+  const routing = new ServiceRouting();
+  routing.setSplit({ tag: 'version', value: '8', weight: 10, seed: 's' });
+  let reads = 0;
+  const join = (i: number): number => {
+    const tags = {
+      get version() {
+        reads++;
+        return i % 2 === 0 ? '7' : '8';
+      },
+    };
+    reads = 0;
+    routing.set(`/${i}`, { state: 'UP', weight: i % 3, tags });
+    routing.update();
+    return reads;
+  };
+  const costs = Array.from({ length: 1_000 }, (_, i) => join(i));
+  expect(costs.at(-1)).toBe(costs[9]);
+  expect(['/0', '/1', '/2'].map((path) => routing.isDisabled(path))).toEqual([true, true, false]);
+});

@@ -1,0 +1,131 @@
+/** Goal: files replaced in any manner are taken as they are whole, and broken ones change nothing but the alarm. */
+import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, beforeAll, beforeEach, expect, it, vi } from 'vitest';
+import { CREDENTIALS_LOOK_MS } from '../../../src/model/limits.js';
+import type { CredentialFiles, Credentials } from '../../../src/security/tls/credentials.js';
+import { WatchedCredentials } from '../../../src/security/tls/reloader.js';
+import { CertificateFolder, mint, mintAuthority, type Pair } from '../../support/credentials.js';
+import { mentioning } from '../../support/errors.js';
+
+const member = { cluster: 'demo', member: 'r1' };
+const log = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
+let ca: Pair;
+let first: Pair;
+let second: Pair;
+let folder: CertificateFolder;
+let files: CredentialFiles;
+let watched: WatchedCredentials;
+let told: Credentials[];
+
+beforeAll(async () => {
+  ca = await mintAuthority('demo', 10);
+  [first, second] = [await mint(ca, 'r1'), await mint(ca, 'r1')];
+});
+beforeEach(async () => {
+  vi.clearAllMocks();
+  folder = new CertificateFolder();
+  files = folder.files(first, ca.cert);
+  await open();
+});
+afterEach(() => {
+  vi.useRealTimers();
+  watched.close();
+  folder[Symbol.dispose]();
+});
+
+async function open(): Promise<void> {
+  watched = await WatchedCredentials.open(files, { member, log });
+  told = [];
+  watched.onChange((credentials) => told.push(credentials));
+}
+
+it('new files are taken by themselves, and told once', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  watched.close();
+  await open();
+  folder.files(second, ca.cert);
+  const change = new Promise((resolve) => watched.onChange(resolve));
+  vi.advanceTimersByTime(CREDENTIALS_LOOK_MS);
+  await change;
+  await watched.look();
+  expect(told.map(({ cert }) => cert)).toEqual([second.cert]);
+  expect(watched.current.cert).toBe(second.cert);
+});
+
+it('half a renewal leaves the old ones in use, with one alarm, until the rest is there', async () => {
+  writeFileSync(files.cert, second.cert);
+  await watched.look();
+  await watched.look();
+  expect(watched.problem).toEqual(mentioning(files.key, files.cert));
+  expect(watched.current.cert).toBe(first.cert);
+  expect(log.error).toHaveBeenCalledTimes(1);
+  writeFileSync(files.key, second.key);
+  await watched.look();
+  expect(watched.problem).toBeUndefined();
+  expect(told).toHaveLength(1);
+});
+
+it('old files put back end the alarm', async () => {
+  renameSync(files.ca, `${files.ca}.old`);
+  await watched.look();
+  expect(watched.problem).toContain(files.ca);
+  renameSync(`${files.ca}.old`, files.ca);
+  await watched.look();
+  expect(watched.problem).toBeUndefined();
+  expect(told).toEqual([]);
+});
+
+it('the certificate of another member is not taken', async () => {
+  folder.files(await mint(ca, 'r2'), ca.cert);
+  await watched.look();
+  expect(watched.problem).toContain('rollcall://demo/member/r1');
+  expect(watched.current.cert).toBe(first.cert);
+});
+
+it('links that Kubernetes turns to a new folder are followed', async () => {
+  const { path } = folder;
+  for (const [name, pair] of Object.entries({ old: first, new: second })) {
+    mkdirSync(join(path, name));
+    folder.write(`${name}/tls.crt`, pair.cert);
+    folder.write(`${name}/tls.key`, pair.key);
+  }
+  symlinkSync('old', join(path, '..data'));
+  for (const name of ['tls.crt', 'tls.key']) symlinkSync(`..data/${name}`, join(path, name));
+  watched.close();
+  files = { cert: join(path, 'tls.crt'), key: join(path, 'tls.key'), ca: files.ca };
+  await open();
+  symlinkSync('new', join(path, '..tmp'));
+  renameSync(join(path, '..tmp'), join(path, '..data'));
+  await watched.look();
+  expect(watched.current.cert).toBe(second.cert);
+});
+
+it('a certificate that nobody renews is called to mind, once a day', async () => {
+  vi.useFakeTimers({ toFake: ['Date'] });
+  const { endsAt } = watched.current;
+  const lookAt = async (now: number) => {
+    vi.setSystemTime(now);
+    await watched.look();
+    return log.warn.mock.calls.length;
+  };
+  expect(await lookAt(endsAt - 4 * 3_600_000)).toBe(0);
+  expect(await lookAt(endsAt - 2 * 3_600_000)).toBe(1);
+  expect(await lookAt(endsAt + 3_600_000)).toBe(1);
+  expect(await lookAt(endsAt + 23 * 3_600_000)).toBe(2);
+  expect(watched.problem).toBeUndefined();
+});
+
+it('closed, it tells nothing any more', async () => {
+  folder.files(second, ca.cert);
+  const looking = watched.look();
+  watched.close();
+  await looking;
+  expect(told).toEqual([]);
+  expect(watched.current.cert).toBe(first.cert);
+});
+
+it('does not begin with what cannot be used', async () => {
+  folder.write('own.key', second.key);
+  await expect(WatchedCredentials.open(files, { member, log })).rejects.toThrow('INVALID_ARGUMENT');
+});

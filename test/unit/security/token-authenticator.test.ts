@@ -1,0 +1,118 @@
+/** Wrong tokens are answered later and later, right ones at once, whoever else fails from the same place or by the same name. */
+import { createHash } from 'node:crypto';
+import { expect, test } from 'vitest';
+import { SILENCE_MS_MAX } from '../../../src/client/core/session-stream.js';
+import { tokenText } from '../../../src/codec/token.js';
+import type { TokenRule } from '../../../src/model/access.js';
+import { RollcallError } from '../../../src/model/errors.js';
+import { Bearers } from '../../../src/security/auth/token-authenticator.js';
+
+const SECRET = 's'.repeat(43);
+const hash = createHash('sha256').update(SECRET).digest('hex');
+const RULE: TokenRule = { kind: 'token', roles: ['service'], hash, endsAt: 0 };
+const HOME = { address: '10.0.0.7', isLocal: false };
+const right = `Bearer ${tokenText('web', SECRET)}`;
+const owner = `Bearer ${tokenText('owner', SECRET)}`;
+const wrong = `Bearer ${tokenText('web', 'x'.repeat(43))}`;
+
+function setting() {
+  const waits: number[] = [];
+  const logged: string[] = [];
+  const note = (fields: object) => void logged.push(JSON.stringify(fields));
+  let failures = 0;
+  const bearers = new Bearers({
+    member: 'r1',
+    ownerHash: hash,
+    access: {
+      token: (name) => (name === 'web' ? RULE : undefined),
+      issuers: new Map(),
+      whenCertain: (judge) => judge(),
+    },
+    metrics: { loginFailed: () => failures++ },
+    logger: { debug: note, info: note, warn: note, error: note },
+    ports: {
+      nowMs: () => 0,
+      wallMs: () => 0,
+      after: (ms, act) => {
+        waits.push(ms);
+        act();
+      },
+    },
+  });
+  return { bearers, waits, logged, failures: () => failures };
+}
+
+test('wrong tokens wait for their answer, and are counted', async () => {
+  const { bearers, waits, failures } = setting();
+  for (let i = 0; i < 100; i++)
+    expect(await bearers.identify(wrong, HOME)).toMatchObject({ code: 'UNAUTHENTICATED' });
+  expect(waits.length).toBeGreaterThan(80);
+  expect(failures()).toBe(100);
+});
+
+test('the token of a data directory is that member, on its own machine alone', async () => {
+  const { bearers } = setting();
+  expect(bearers.identify(owner, { ...HOME, isLocal: true })).toEqual({
+    identity: 'member:r1',
+    endsAt: 0,
+  });
+  expect(await bearers.identify(owner, HOME)).not.toHaveProperty('identity');
+});
+
+test('whoever shows a wrong token hears so before his client takes the member for dead', async () => {
+  const { bearers, waits } = setting();
+  for (let i = 0; i < 100; i++) await bearers.identify(wrong, HOME);
+  expect(Math.max(...waits)).toBeLessThan(SILENCE_MS_MAX);
+});
+
+test('a right token is good at once, while others try its name from its own address', async () => {
+  const { bearers } = setting();
+  for (let i = 0; i < 100; i++) await bearers.identify(wrong, HOME);
+  expect(bearers.identify(right, HOME)).toEqual({ identity: 'token:web', endsAt: 0 });
+});
+
+test('a token that is unknown is refused in the same words and time as one whose secret is wrong', async () => {
+  const texts = await Promise.all(
+    ['web', 'nobody'].map(async (name) => {
+      const { bearers, waits } = setting();
+      const header = `Bearer ${tokenText(name, 'x'.repeat(43))}`;
+      const said = [];
+      for (let i = 0; i < 30; i++) said.push(String(await bearers.identify(header, HOME)));
+      return { said, waits };
+    }),
+  );
+  expect(texts[0]).toEqual(texts[1]);
+});
+
+test('the log names the token and never what it holds, however long it is', async () => {
+  const { bearers, logged } = setting();
+  const secret = 'y'.repeat(43);
+  await bearers.identify(`Bearer ${tokenText('n'.repeat(10_000), secret)}`, HOME);
+  expect(logged.join()).toContain('nnn');
+  expect(logged.join()).not.toContain(secret);
+  expect(logged.join().length).toBeLessThan(500);
+});
+
+test('a JWT that nobody has signed says nothing of whom the cluster trusts', async () => {
+  const { bearers, logged } = setting();
+  const part = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url');
+  const said = async (issuer: string) => {
+    const forged = `${part({ alg: 'RS256' })}.${part({ iss: issuer, aud: 'rollcall' })}.AAAA`;
+    const found = (await bearers.identify(`Bearer ${forged}`, HOME)) as RollcallError;
+    expect(found).toBeInstanceOf(RollcallError);
+    return found.message;
+  };
+  // He hears what his own token says, in the same words whoever is trusted.
+  const known = await said('https://login.corp');
+  expect(await said('https://other.org')).toBe(known.replace('login.corp', 'other.org'));
+  expect(logged.join()).toContain('login.corp');
+});
+
+test('the log does not repeat all that a forged JWT says of itself', async () => {
+  const { bearers, logged } = setting();
+  const part = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url');
+  const claims = { iss: 'https://login.corp', aud: 'x'.repeat(10_000) };
+  await bearers.identify(`Bearer ${part({ alg: 'RS256' })}.${part(claims)}.AAAA`, HOME);
+  expect(logged.join()).toContain('login.corp');
+  expect(logged.join().length).toBeLessThan(1_000);
+});

@@ -1,0 +1,221 @@
+/** Goal: a member adds up what callers report, once each and for as long as it says, and nobody fills or falsifies it with nonsense. */
+import { expect, test } from 'vitest';
+import { encodeSettings } from '../../../src/codec/settings.js';
+import { CallTimes, type CallTimesRow } from '../../../src/lib/latency-histogram.js';
+import type { ServiceReport } from '../../../src/model/call-stats.js';
+import { CALL_REPORT_ROWS_MAX, CALLS_BYTES_MAX } from '../../../src/model/limits.js';
+import { NO_SETTINGS } from '../../../src/model/settings.js';
+import { Calls, Reporter } from '../../../src/server/clients/call-stats.js';
+import { Speaker } from '../../../src/server/clients/connection.js';
+import { Driver, register, set } from '../../support/state/driver.js';
+
+const MINUTE_MS = 60_000;
+
+function timesOf(...durations: readonly number[]): CallTimesRow {
+  const times = new CallTimes();
+  for (const ms of durations) times.add(ms, ms >= 1_000);
+  return times.row;
+}
+
+function report(name: string, ...durations: readonly number[]): ServiceReport {
+  const [service, id] = name.split('/') as [string, string];
+  return { service, instances: [{ id, times: timesOf(...durations) }] };
+}
+
+class Setting {
+  nowMs = 5_000;
+  readonly driver = new Driver();
+  readonly hidden = new Set<string>();
+  readonly calls = new Calls({
+    state: this.driver,
+    clock: { nowMs: () => this.nowMs, wallMs: () => 1_700_000_000_000 + this.nowMs },
+    gate: {
+      problem: (identities, _, path) =>
+        this.hidden.has(`${identities[0]} ${path}`) ? 'no' : undefined,
+    },
+  });
+
+  constructor(...instances: readonly string[]) {
+    this.driver.isChecking = instances.length < 100;
+    for (const name of instances) {
+      const [service, id] = name.split('/') as [string, string];
+      this.driver.apply(register(service, id, { isStatic: true }));
+    }
+  }
+
+  caller(identity = 'ip:1') {
+    const reporter = new Reporter();
+    const speaker = new Speaker({ identities: [identity] });
+    return (...services: readonly ServiceReport[]) => this.calls.take(reporter, speaker, services);
+  }
+
+  rows(service = '', minutes = 15, identity = 'ip:1') {
+    const page = this.calls.read({ service, minutes }, { identities: [identity] });
+    const told = ({ name, callers, times }: (typeof page.services)[number]) => {
+      const sum = new CallTimes();
+      sum.merge(times);
+      return `${name} ${sum.count}/${times.failures} of ${callers}`;
+    };
+    const { services, instances, minutes: by } = page;
+    return { services: services.map(told), instances: instances.map(told), by: by.map(told) };
+  }
+}
+
+test('what callers report is added up by service, instance and minute, with how many report', () => {
+  const setting = new Setting('web/a', 'web/b', 'api/x');
+  const [ann, bob] = [setting.caller(), setting.caller()];
+  ann(report('web/a', 1, 2, 3), report('api/x', 1));
+  bob(report('web/b', 1, 2_000));
+  setting.nowMs += MINUTE_MS;
+  ann(report('web/a', 5_000));
+  expect(setting.rows().services).toEqual(['web 6/2 of 2', 'api 1/0 of 1']);
+  expect(setting.rows('web')).toEqual({
+    services: ['web 6/2 of 2'],
+    instances: ['a 4/1 of 0', 'b 2/1 of 0'],
+    by: [' 5/1 of 2', ' 1/1 of 1'],
+  });
+  expect(setting.rows('web', 1).services).toEqual(['web 1/1 of 1']);
+});
+
+test('of a split service a member has who reported what of both versions, under the present share alone', () => {
+  const setting = new Setting('web/a', 'web/b');
+  const setSplit = (weight: number) => {
+    const fields = { 'split.tag': 'v=8', 'split.weight': `${weight}`, 'split.seed': 'x' };
+    const data = Buffer.from(encodeSettings({ ...NO_SETTINGS, fields })).toString();
+    setting.driver.apply(set('/services/web', data));
+  };
+  const told = (split: string, ...durations: readonly number[]): ServiceReport => {
+    const [old, fresh] = [timesOf(1, 1, 2_000), timesOf(...durations)];
+    return {
+      service: 'web',
+      split,
+      instances: [
+        { id: 'a', times: old },
+        { id: 'b', times: fresh, isNew: true },
+      ],
+    };
+  };
+  const read = () => {
+    const { split, reports } = setting.calls.read(
+      { service: 'web', minutes: 1 },
+      { identities: [] },
+    );
+    return [
+      split,
+      ...reports.map((one) =>
+        [one.old, one.new].map((side) => `${side.failures}/${side.requests}`).join(' '),
+      ),
+    ];
+  };
+  const [ann, bob] = [setting.caller('ip:1'), setting.caller('ip:2')];
+  ann(told('x/5', 1));
+  expect(read()).toEqual(['']);
+  setSplit(5);
+  ann(told('x/5', 1, 2_000));
+  ann(told('x/5', 1));
+  ann(told('x/1', 2_000));
+  bob(told('x/5', 2_000));
+  expect(read()).toEqual(['x/5', '2/6 1/3', '1/3 1/1']);
+  setSplit(25);
+  expect(read()).toEqual(['x/25']);
+  ann(told('x/5', 2_000));
+  bob(told('x/25', 1));
+  expect(read()).toEqual(['x/25', '1/3 0/1']);
+});
+
+test('an hour is kept by service, a quarter of it by instance, and a clock set back loses nothing', () => {
+  const setting = new Setting('web/a');
+  const ann = setting.caller();
+  ann(report('web/a', 1));
+  setting.nowMs += 16 * MINUTE_MS;
+  ann(report('web/a', 1));
+  expect(setting.rows('web', 60)).toMatchObject({
+    services: ['web 2/0 of 1'],
+    instances: ['a 1/0 of 0'],
+  });
+  setting.nowMs += 59 * MINUTE_MS;
+  ann(report('web/a', 1));
+  expect(setting.rows('web', 60).services).toEqual(['web 2/0 of 1']);
+  expect(setting.calls.totals.get('web')?.count).toBe(3);
+  setting.nowMs += 61 * MINUTE_MS;
+  expect(setting.rows('web', 60).services).toEqual([]);
+});
+
+test('an instance that has just left the roll is told apart, one that never was there is not', () => {
+  const setting = new Setting('web/a');
+  const deregister = { kind: 'deregister', service: 'web', id: 'a', who: 'ann', why: '' } as const;
+  setting.driver.apply({ ...deregister, incarnation: 0 as never });
+  const ann = setting.caller();
+  ann(report('web/a', 1_000));
+  ann(report('web/invented', 1));
+  expect(setting.rows('web').instances).toEqual(['a 1/1 of 0', ' 1/0 of 0']);
+});
+
+test.each<[string, readonly ServiceReport[]]>([
+  ['a service that is not there', [report('none/a', 1)]],
+  ['a name that is none', [report('../a', 1)]],
+  ['no times', [{ service: 'web', instances: [{ id: 'a' }] }]],
+  [
+    'more failures than calls, beside something true',
+    [
+      report('web/a', 1),
+      { service: 'web', instances: [{ id: 'a', times: { ...timesOf(1), failures: 2 } }] },
+    ],
+  ],
+  ['too much', Array.from({ length: CALL_REPORT_ROWS_MAX + 1 }, () => report('web/a', 1))],
+])('%s is passed over', (_, services) => {
+  const setting = new Setting('web/a');
+  setting.caller()(...services);
+  expect(setting.rows().services).toEqual([]);
+  expect(setting.calls.figures).toEqual({ taken: 1, refused: 1 });
+});
+
+test('an identity without grants for a service can neither report on it nor read its calls', () => {
+  const setting = new Setting('web/a', 'pay/a');
+  setting.hidden.add('ip:2 /services/pay');
+  setting.caller('ip:2')(report('web/a', 1), report('pay/a', 1));
+  setting.caller('ip:1')(report('pay/a', 1, 1));
+  expect(setting.rows('').services).toEqual(['pay 2/0 of 1', 'web 1/0 of 1']);
+  expect(setting.rows('', 15, 'ip:2').services).toEqual(['web 1/0 of 1']);
+  expect(setting.rows('pay', 15, 'ip:2').services).toEqual([]);
+});
+
+test('who reports all the time is heard every five seconds', () => {
+  const setting = new Setting('web/a');
+  const ann = setting.caller();
+  for (let i = 0; i < 1_000; i++) {
+    ann(report('web/a', 1));
+    setting.nowMs += 10;
+  }
+  expect(setting.calls.totals.get('web')?.count).toBeLessThanOrEqual(6);
+  setting.nowMs += 20_000;
+  for (let i = 0; i < 10; i++, setting.nowMs += 10_000) ann(report('web/a', 1));
+  expect(setting.calls.totals.get('web')?.count).toBeGreaterThanOrEqual(14);
+});
+
+test('who tells soon of a new version that fails is heard eight times more, and then half as often again', () => {
+  const setting = new Setting('web/a');
+  const ann = setting.caller();
+  const failed = { service: 'web', instances: [{ id: 'a', times: timesOf(1_000), isNew: true }] };
+  for (let second = 0; second < 10; second++, setting.nowMs += 1_000) ann(failed);
+  expect(setting.calls.totals.get('web')?.count).toBe(10);
+  for (let second = 0; second < 600; second++, setting.nowMs += 1_000) ann(failed);
+  expect(setting.calls.totals.get('web')?.count).toBeLessThanOrEqual(4 + 8 + (3 * 610) / 10);
+});
+
+test('one caller cannot fill the memory, and others are counted all the same', () => {
+  const names = Array.from({ length: 6_000 }, (_, i) => `instance-${i}`);
+  const setting = new Setting(...names.map((id) => `web/${id}`), 'api/x');
+  const times = timesOf(...Array.from({ length: 79 }, (_, i) => 0.099 * 2 ** (i / 4)));
+  for (let minute = 0; minute < 3; minute++) {
+    for (let i = 0; i < names.length; i += 100) {
+      const instances = names.slice(i, i + 100).map((id) => ({ id, times }));
+      setting.caller('token:loud')({ service: 'web', instances });
+    }
+    setting.caller('token:quiet')(report('api/x', 1));
+    setting.nowMs += MINUTE_MS;
+  }
+  expect(setting.calls.bytes).toBeLessThanOrEqual(CALLS_BYTES_MAX);
+  expect(setting.rows('api').instances).toEqual(['x 3/0 of 0']);
+  expect(setting.rows('web').services[0]).toMatch(`web ${3 * 79 * names.length}/`);
+});

@@ -1,0 +1,213 @@
+/** Goal: two hundred that vanish together are one event that says what they share, and hide nothing else. */
+import { expect, test } from 'vitest';
+import { wholeSpec } from '../../../../src/catalog/spec.js';
+import { encodeInstance } from '../../../../src/codec/instance.js';
+import type { CrowdEvent, Share } from '../../../../src/model/cluster-events.js';
+import { asTerm } from '../../../../src/model/ids.js';
+import { TIMELINE_CROWDS_MAX, TIMELINE_LEAVERS_MAX } from '../../../../src/model/limits.js';
+import { Leavers, RecentEvents } from '../../../../src/server/events/recent-events.js';
+import { Driver, register, remove, START } from '../../../support/state/driver.js';
+
+class Setting {
+  readonly driver = new Driver();
+  recent = new RecentEvents(this.driver, START);
+
+  constructor() {
+    this.driver.isChecking = false;
+  }
+
+  join(service: string, id: string, fields: { zone?: string; host?: string; version?: string }) {
+    const { zone = '', host = '10.0.0.1', version } = fields;
+    const tags = version === undefined ? {} : { version };
+    const data = encodeInstance(
+      wholeSpec({ service, id, address: host, port: 80, zone, tags, state: 'UP' }),
+    );
+    this.do(register(service, id, { isStatic: true, data }));
+  }
+
+  leave(service: string, id: string) {
+    this.do(remove(`/services/${service}/${id}`));
+  }
+
+  /** A hundred a second. */
+  do(body: Parameters<Driver['apply']>[0]) {
+    this.driver.time -= 990;
+    const result = this.driver.apply(body);
+    this.recent.applied(result, this.driver.time);
+  }
+
+  crowds(from = 0): CrowdEvent[] {
+    const { events } = this.recent.timeline(from);
+    return events.filter((event) => event.type !== 'leader');
+  }
+}
+
+const shares = ({ shares: all }: CrowdEvent, trait: Share['trait']) =>
+  all.filter((share) => share.trait === trait).map(({ value, count }) => `${value} ${count}`);
+
+test('two hundred instances of a zone that vanish are one event, which says zone and services', () => {
+  const setting = new Setting();
+  for (let i = 0; i < 200; i++)
+    setting.join(i < 150 ? 'web' : 'api', `${i}`, { zone: 'b', host: `10.0.0.${i % 50}` });
+  setting.driver.time += 60_000;
+  for (let i = 0; i < 200; i++) setting.leave(i < 150 ? 'web' : 'api', `${i}`);
+  const [joined, left, ...more] = setting.crowds();
+  expect(more).toEqual([]);
+  expect(joined).toMatchObject({ type: 'joined', count: 200, sample: 200 });
+  expect(left).toMatchObject({ type: 'left', count: 200, names: ['web/0', 'web/1', 'web/2'] });
+  expect(left!.until - left!.time).toBe(1_990);
+  expect(shares(left!, 'zone')).toEqual(['b 200']);
+  expect(shares(left!, 'service')).toEqual(['web 150', 'api 50']);
+  expect(shares(left!, 'reason')).toEqual(['deregistered 200']);
+});
+
+test('each of them is found in its event, and so is who left before', () => {
+  const setting = new Setting();
+  for (let i = 0; i < 200; i++) setting.join('web', `${i}`, {});
+  setting.leave('web', '7');
+  setting.driver.time += 60_000;
+  for (let i = 0; i < 200; i++) if (i !== 7) setting.leave('web', `${i}`);
+  const eventsOf = (name: string) => setting.recent.timeline(0, name).events;
+  expect(eventsOf('web/7')).toMatchObject([{ type: 'left', count: 1, names: ['web/7'] }]);
+  expect(eventsOf('web/100')).toMatchObject([{ type: 'left', count: 199, names: ['web/100'] }]);
+  expect(eventsOf('web/200')).toEqual([]);
+});
+
+test('a member that starts again does not count once more who left before', () => {
+  const { driver, recent } = new Setting();
+  const counted = ({ departures }: RecentEvents) =>
+    departures.all().find(({ reason }) => reason === 'deregistered')?.count ?? 0;
+  driver.apply(register('web', 'a', { isStatic: true }));
+  driver.apply(register('web', 'b', { isStatic: true }));
+  const replayed = driver.apply(remove('/services/web/a'));
+  const again = new RecentEvents(driver, driver.time + 1);
+  for (const one of [recent, again]) one.applied(replayed, driver.time);
+  expect([recent, again].map(counted)).toEqual([1, 0]);
+  again.applied(driver.apply(remove('/services/web/b')), driver.time);
+  expect(counted(again)).toBe(1);
+});
+
+test('of very many that left, the last are found, and never more than are kept', () => {
+  const leavers = new Leavers();
+  const names = Array.from({ length: 2 * TIMELINE_LEAVERS_MAX }, (_, i) => `web/${i}`);
+  for (const [i, name] of names.entries()) leavers.add(name, i);
+  const found = names.filter((name) => leavers.crowdOf(name) !== undefined);
+  expect(found.length).toBeLessThanOrEqual(TIMELINE_LEAVERS_MAX);
+  expect(found).toEqual(names.slice(-found.length));
+  expect(found.length).toBeGreaterThanOrEqual(TIMELINE_LEAVERS_MAX / 2);
+});
+
+test('those that come apart from each other are events of their own', () => {
+  const setting = new Setting();
+  setting.join('web', 'a', { version: '7' });
+  setting.driver.time += 11_000;
+  setting.join('web', 'b', { version: '8' });
+  const crowds = setting.crowds();
+  expect(crowds.map(({ names }) => names)).toEqual([['web/a'], ['web/b']]);
+  expect(shares(crowds[1]!, 'version')).toEqual(['8 1']);
+  expect(setting.crowds(setting.driver.time)).toHaveLength(1);
+});
+
+test('a restless hour is many events, and never more than are kept', () => {
+  const setting = new Setting();
+  for (let i = 0; i < TIMELINE_CROWDS_MAX + 50; i++) {
+    setting.driver.time += 11_000;
+    setting.join('web', `${i}`, {});
+  }
+  expect(setting.crowds()).toHaveLength(TIMELINE_CROWDS_MAX);
+});
+
+test('of very many that leave, a sample is looked at', () => {
+  const setting = new Setting();
+  for (let i = 0; i < 3_000; i++) setting.join('web', `${i}`, { zone: i < 2_000 ? 'a' : 'b' });
+  const [joined] = setting.crowds();
+  expect(joined!.count).toBe(3_000);
+  expect(joined!.sample).toBe(1_125);
+});
+
+test('neither long names nor large instances are kept or read', () => {
+  const setting = new Setting();
+  setting.join('web', 'a', { zone: 'z'.repeat(1_000), version: '7' });
+  setting.join('web', 'b', { version: 'v'.repeat(100_000) });
+  const [joined] = setting.crowds();
+  expect(joined!.count).toBe(2);
+  expect(joined!.shares.map(({ trait, value }) => `${trait} ${value}`)).toEqual([
+    'service web',
+    'host 10.0.0.1',
+    'version 7',
+  ]);
+  expect(shares(joined!, 'host')).toEqual(['10.0.0.1 1']);
+});
+
+test('a member that starts again tells what the record still says, and that it may be less', () => {
+  const setting = new Setting();
+  for (let i = 0; i < 60; i++) setting.join('web', `${i}`, { host: '10.0.0.7' });
+  for (let i = 0; i < 60; i++) setting.leave('web', `${i}`);
+  setting.recent = new RecentEvents(setting.driver, setting.driver.time + 5_000);
+  const [left, ...more] = setting.crowds();
+  expect(more).toEqual([]);
+  expect(left).toMatchObject({ type: 'left', count: 50, isPartial: true });
+  expect(shares(left!, 'host')).toEqual(['10.0.0.7 50']);
+  setting.recent.recall();
+  expect(setting.crowds()).toHaveLength(1);
+});
+
+test('what happens in another namespace is not told in the default one', () => {
+  const setting = new Setting();
+  setting.driver.ask({ kind: 'createNamespace', name: 'staging', who: 'ann', why: '' });
+  const staging = { namespace: 'staging' };
+  const tell = (body: Parameters<Driver['apply']>[0]) =>
+    setting.recent.applied(setting.driver.apply(body, staging), setting.driver.time);
+  tell(register('web', 'a', { isStatic: true }));
+  tell(remove('/services/web/a'));
+  expect(setting.crowds()).toEqual([]);
+  expect(setting.recent.departures.all()).toEqual([]);
+  setting.recent = new RecentEvents(setting.driver, setting.driver.time);
+  expect(setting.crowds()).toEqual([]);
+});
+
+test('changes of the leader are kept with how long there was none', () => {
+  const { recent } = new Setting();
+  recent.follows('r1', 1, START);
+  recent.follows('r1', 1, START + 1);
+  recent.follows('', 2, START + 5_000);
+  recent.follows('', 3, START + 5_400);
+  recent.follows('r2', 3, START + 5_900);
+  const { events } = recent.timeline(START + 1);
+  expect(events).toEqual([
+    { type: 'leader', time: START + 5_000, term: 2, leader: '', withoutMs: 0 },
+    { type: 'leader', time: START + 5_900, term: 3, leader: 'r2', withoutMs: 900 },
+  ]);
+});
+
+function withSession() {
+  const setting = new Setting();
+  const { driver, recent } = setting;
+  const session = driver.open();
+  driver.apply(register('web', 'a'), { session, epoch: 1 });
+  const apply = (...entry: Parameters<Driver['apply']>) =>
+    recent.applied(driver.apply(...entry), driver.time);
+  const counts = () => setting.crowds().map(({ type, count }) => `${type} ${count}`);
+  return { driver, session, apply, counts };
+}
+
+test('a served suspect that registers again is reported as joined, not as replaced', () => {
+  const { driver, session, apply, counts } = withSession();
+  const { epoch, lastRevision } = driver.tree.session(session)!;
+  const expired = { session, epoch, lastRevision, term: asTerm(1) };
+  apply({ kind: 'expireSession', ...expired, cause: 'expiry', suspects: 'listed' });
+  apply(register('web', 'a'), { session: driver.open(), epoch: 1 });
+  expect(counts()).toEqual(['suspect 1', 'joined 1']);
+});
+
+test('a probe suspect that turns DOWN is not reported as a suspect again', () => {
+  const { driver, session, apply, counts } = withSession();
+  apply(
+    { kind: 'reportTimeout', service: 'web', id: 'a', timeoutMs: 10_000 },
+    { session, epoch: 1 },
+  );
+  const { revision } = driver.tree;
+  apply({ kind: 'updateSuspect', path: '/services/web/a', revision, action: 'unlist' });
+  expect(driver.tree.members.suspects('/services/web')).toMatchObject([{ isListed: false }]);
+  expect(counts()).toEqual(['suspect 1']);
+});

@@ -1,0 +1,160 @@
+/** The recent past: complete above its floor, bounded, and never silently short (contract 7). */
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import type { TreeEvent } from '../../../src/model/event.js';
+import { asRevision } from '../../../src/model/ids.js';
+import { History } from '../../../src/state/event-history.js';
+import { Tree } from '../../../src/state/state-machine.js';
+import { eventWith } from '../../support/event-with.js';
+import { bytes, create, Driver, remove, rev, set } from '../../support/state/driver.js';
+import { anyWideScript } from './scripts.js';
+
+const all = () => true;
+const below = (prefix: string) => (event: TreeEvent) => event.path.startsWith(prefix);
+
+function pathsSince(tree: Tree, revision: number, matches = all as (e: TreeEvent) => boolean) {
+  const page = tree.since(asRevision(revision), matches);
+  if (page === 'compacted') return page;
+  return page.batches.map((batch) => [batch.revision, ...batch.events.map((e) => e.path)]);
+}
+
+describe('history', () => {
+  it('gives every event above a revision, by revision', () => {
+    const driver = new Driver();
+    driver.ask(create('/a'));
+    driver.ask(set('/no'));
+    driver.ask(create('/b'));
+    driver.ask({ kind: 'transact', guards: [], operations: [remove('/a'), create('/a')] });
+    expect(pathsSince(driver.tree, 0)).toEqual([
+      [1, '/a'],
+      [3, '/b'],
+      [4, '/a', '/a'],
+    ]);
+    expect(pathsSince(driver.tree, 1)).toEqual([
+      [3, '/b'],
+      [4, '/a', '/a'],
+    ]);
+    expect(pathsSince(driver.tree, 4)).toEqual([]);
+  });
+
+  it('cuts batches to what matches, and shares those that match whole', () => {
+    const driver = new Driver();
+    driver.ask({ kind: 'transact', guards: [], operations: [create('/a'), create('/b')] });
+    expect(pathsSince(driver.tree, 0, below('/b'))).toEqual([[1, '/b']]);
+    const [one, two] = [driver.tree.since(rev(0), all), driver.tree.since(rev(0), all)];
+    if (one === 'compacted' || two === 'compacted') throw new Error('compacted');
+    expect(one.batches[0]).toBe(two.batches[0]);
+  });
+
+  it('is handed out in bounded pieces that say how far they reach', () => {
+    const driver = new Driver();
+    for (const path of ['/a', '/b', '/c']) driver.ask(create(path));
+    driver.tree.advance(rev(9));
+    const first = driver.tree.since(rev(0), below('/c'), 2);
+    expect(first).toEqual({ batches: [], through: 2 });
+    const next = driver.tree.since(rev(2), below('/c'), 2);
+    expect(next).toMatchObject({ batches: [{ revision: 3 }], through: 9 });
+  });
+
+  it('says compacted when it is gone, by count', () => {
+    const driver = new Driver(new Tree({ historyEventsMax: 2 }));
+    for (const path of ['/a', '/b', '/c']) driver.ask(create(path));
+    expect(driver.tree.historyFloor).toBe(1);
+    expect(pathsSince(driver.tree, 0)).toBe('compacted');
+    expect(pathsSince(driver.tree, 1)).toEqual([
+      [2, '/b'],
+      [3, '/c'],
+    ]);
+  });
+
+  it('says compacted when it is gone, by bytes', () => {
+    const driver = new Driver(new Tree({ historyBytesMax: 1500 }));
+    for (const path of ['/a', '/b', '/c']) {
+      driver.ask(create(path, { data: new Uint8Array(500) }));
+    }
+    expect(pathsSince(driver.tree, 0)).toBe('compacted');
+    expect(pathsSince(driver.tree, 1)).toHaveLength(2);
+  });
+
+  it('tells again what was told', () => {
+    fc.assert(
+      fc.property(anyWideScript, (script) => {
+        const driver = new Driver();
+        driver.isChecking = false;
+        const told: TreeEvent[][] = [];
+        for (const { body, asking } of script) {
+          const events = driver.apply(body, asking).events.map((event) => eventWith(event));
+          if (events.length > 0) told.push(events);
+        }
+        const page = driver.tree.since(rev(0), all);
+        if (page === 'compacted') throw new Error('compacted');
+        expect(page.batches.map(({ events }) => events.map((event) => eventWith(event)))).toEqual(
+          told,
+        );
+      }),
+      { numRuns: 100 },
+    );
+  });
+
+  it('holds the latest of many, also of those with large data', () => {
+    const driver = new Driver(new Tree({ historyEventsMax: 3_000 }));
+    driver.isChecking = false;
+    const large = new Uint8Array(5_000).fill(7);
+    for (let i = 0; i < 10_000; i++)
+      driver.ask(create(`/n-${i}`, { data: i % 100 === 0 ? large : bytes(`${i}`) }));
+    const page = driver.tree.since(rev(7_000), all);
+    if (page === 'compacted') throw new Error('compacted');
+    const seen = page.batches.flatMap(({ events }) => events);
+    expect(seen.map(({ path }) => path)).toEqual(
+      Array.from({ length: 3_000 }, (_, i) => `/n-${7_000 + i}`),
+    );
+    expect(seen.every(({ data }, i) => data.length === (i % 100 === 0 ? 5_000 : 4))).toBe(true);
+  });
+
+  it('never holds more than its bounds, and holds all above its floor', () => {
+    const history = new History(rev(0), { historyEventsMax: 50 });
+    const driver = new Driver();
+    driver.ask(create('/a'));
+    const [event] = driver.apply(set('/a', 'x')).events;
+    for (let i = 1; i <= 10_000; i++) {
+      history.push({ revision: rev(i), events: [eventWith(event!, { revision: rev(i) })] }, 1);
+    }
+    expect(history.events).toBe(50);
+    expect(history.floor).toBe(9950);
+    const page = history.since(rev(9950), all, { now: rev(10_000), scanMax: 1000 });
+    expect(page).toMatchObject({ through: 10_000 });
+    expect(page === 'compacted' ? [] : page.batches).toHaveLength(50);
+  });
+
+  it('that cannot hold even one batch holds none', () => {
+    const driver = new Driver(new Tree({ historyBytesMax: 100 }));
+    driver.ask(create('/a', { data: new Uint8Array(500) }));
+    expect(driver.tree.historyFloor).toBe(1);
+    expect(pathsSince(driver.tree, 1)).toEqual([]);
+  });
+});
+
+describe('an event', () => {
+  it('holds the data and stat of its moment, also of what was deleted', () => {
+    const driver = new Driver();
+    driver.ask(create('/a', { data: bytes('one') }));
+    driver.ask(set('/a', 'two'));
+    const { events } = driver.apply(remove('/a'));
+    const page = driver.tree.since(rev(0), all);
+    if (page === 'compacted') throw new Error('compacted');
+    const seen = page.batches.flatMap((batch) => batch.events);
+    expect(seen.map((e) => [e.type, new TextDecoder().decode(e.data), e.stat.version])).toEqual([
+      ['created', 'one', 0],
+      ['changed', 'two', 1],
+      ['deleted', 'two', 1],
+    ]);
+    expect(eventWith(seen[2]!)).toEqual(eventWith(events[0]!));
+  });
+
+  it('names the access list under which it may be seen', () => {
+    const driver = new Driver();
+    const acl = [{ scheme: 'user', id: 'ann', permissions: 1 }];
+    const { events } = driver.apply(create('/a', { acl }));
+    expect(driver.tree.acl(events[0]!.aclId)).toEqual(acl);
+  });
+});

@@ -1,0 +1,68 @@
+/**
+ * Goal: after a restore nobody holds what he held before, and yet callers find everybody: servers claim their places
+ * again, and who does not come back leaves as restored.
+ */
+import { expect, test } from 'vitest';
+import { decodeInstance } from '../../../src/codec/instance.js';
+import { asRevision, asTerm, NO_SESSION } from '../../../src/model/ids.js';
+import { drivenState } from '../../support/backup.js';
+import { type Driver, openBody, register, secretHash } from '../../support/state/driver.js';
+
+const sessionsOf = ({ tree }: Driver) =>
+  tree.sessionInfos({ after: NO_SESSION, limit: 10 }).sessions;
+
+function restored() {
+  const driver = drivenState();
+  const before = sessionsOf(driver);
+  const context = { revision: asRevision(2 ** 40), term: asTerm(1), time: driver.time };
+  driver.tree.restored(context);
+  driver.tree.checkTree();
+  return { driver, before };
+}
+
+const suspectsOf = ({ tree }: Driver) =>
+  ['web/a', 'web/b', 'api/a'].filter(
+    (name) => decodeInstance(tree.get(`/services/${name}`)!)?.suspect,
+  );
+
+test('instances stay as suspects, each with a session that nobody can attach to; locks go', () => {
+  const { driver, before } = restored();
+  expect(driver.names('/services/web')).toEqual(['a', 'b']);
+  expect(suspectsOf(driver)).toEqual(['web/a', 'web/b', 'api/a']);
+  expect(driver.names('/locks')).toEqual([]);
+  const { label } = sessionsOf(driver)[0]!;
+  expect(label).toMatchInlineSnapshot(`"was restored from a backup"`);
+  expect(sessionsOf(driver)).toMatchObject([
+    { id: before[0]!.id, label, timeoutMs: 60_000, detached: true },
+    { id: before[1]!.id, label, timeoutMs: 60_000, detached: true },
+  ]);
+  const [{ id: session }] = before as [(typeof before)[number]];
+  for (const secret of [secretHash(1), secretHash(0), new Uint8Array(32)])
+    expect(driver.answer({ kind: 'attachSession', session, secretHash: secret })).toBe(
+      'SESSION_EXPIRED',
+    );
+});
+
+test('a server claims its place under a new session, wherever it is now, and keeps it', () => {
+  const { driver, before } = restored();
+  const mine = driver.ask(openBody({ secret: 1 }));
+  if (mine.type !== 'attached') throw new Error('no session');
+  const asking = { session: mine.session, epoch: 1, seq: 1 };
+  expect(driver.ask(register('web', 'a', { port: 99 }), asking)).toMatchObject({ tookOver: true });
+  expect(suspectsOf(driver)).toEqual(['web/b', 'api/a']);
+  for (const { id: session } of before.slice(0, 2)) {
+    const lastRevision = driver.tree.revision;
+    const terms = {
+      session,
+      epoch: 1,
+      lastRevision,
+      term: asTerm(1),
+      cause: 'expiry',
+      suspects: 'none',
+    } as const;
+    const { events } = driver.apply({ kind: 'expireSession', ...terms });
+    expect(events.map(({ cause }) => cause)).toEqual(['restore']);
+  }
+  expect(driver.names('/services/web')).toEqual(['a']);
+  expect(driver.tree.departures('web', 'b')).toMatchObject([{ reason: 'restored' }]);
+});

@@ -1,0 +1,440 @@
+/** The state machine's side of suspects: what begins, lists, unlists and ends one. */
+import { describe, expect, it } from 'vitest';
+import { decodeInstance, encodeInstance } from '../../../src/codec/instance.js';
+import type { Row } from '../../../src/codec/row.js';
+import type { CommandBody, ExpireSession, UpdateSuspect } from '../../../src/model/command.js';
+import { visibleEventType } from '../../../src/model/event.js';
+import { asTerm, type SessionId } from '../../../src/model/ids.js';
+import { NODE_DATA_BYTES_MAX } from '../../../src/model/limits.js';
+import { rootOf } from '../../../src/model/namespace.js';
+import { type ApplyResult, Tree } from '../../../src/state/state-machine.js';
+import { spec } from '../../support/instance.js';
+import {
+  bytes,
+  create,
+  Driver,
+  openBody,
+  register,
+  remove,
+  rev,
+  secretHash,
+  setQuota,
+  sid,
+} from '../../support/state/driver.js';
+import { BY, enforced, setRule } from '../../support/state/guarded.js';
+
+const WEB = '/services/web';
+const A = `${WEB}/a`;
+const REPORT = { kind: 'reportTimeout', service: 'web', id: 'a', timeoutMs: 15_000 } as const;
+const DROP = { kind: 'dropSuspects', service: 'web', ...BY } as const;
+
+type Suspects = ExpireSession['suspects'];
+
+/** Registers `web/a` at port 1 in a session of its own. */
+function registered(driver = new Driver(), as: { identities?: string[]; namespace?: string } = {}) {
+  const opened = driver.ask(openBody({ secret: 1 }), as);
+  const session = opened.type === 'attached' ? opened.session : sid(0);
+  const own = { ...as, session, epoch: 1 };
+  expect(driver.answer(register('web', 'a', { port: 1 }), own)).toBe('registered');
+  return { driver, session, own };
+}
+
+function expire(driver: Driver, session: SessionId, suspects: Suspects): ApplyResult {
+  const { epoch, lastRevision } = driver.tree.session(session)!;
+  const at = { session, epoch, lastRevision, term: asTerm(1) };
+  return driver.apply({ kind: 'expireSession', ...at, cause: 'expiry', suspects });
+}
+
+function timedOut(suspects: Suspects, setting = registered()) {
+  return { ...setting, result: expire(setting.driver, setting.session, suspects) };
+}
+
+function update(driver: Driver, action: UpdateSuspect['action']): string[] {
+  const { path, revision } = driver.tree.members.suspects(WEB)[0]!.row;
+  return eventsOf(driver.apply({ kind: 'updateSuspect', path, revision, action }));
+}
+
+const eventsOf = ({ events }: ApplyResult) =>
+  events.map(({ type, path, cause }) => `${type} ${path} ${cause}`);
+
+const suspectsOf = ({ tree }: Driver, service = WEB) =>
+  tree.members.suspects(service).map(({ isListed }) => (isListed ? 'listed' : 'unlisted'));
+
+const instanceOf = ({ tree }: Driver) => decodeInstance(tree.get(A)!)!;
+
+function turnSuspectsOff(driver: Driver): void {
+  const data = bytes('{"fields":{"suspectTimeoutMs":"0"}}');
+  driver.ask({ kind: 'setSettings', service: 'web', data, version: -1, ...BY });
+}
+
+describe('a session timeout', () => {
+  it('passes listed instances to a placeholder session and deletes the other nodes', () => {
+    const { driver, session, own } = registered();
+    driver.ask(create('/lock', { nodeKind: 'ephemeral' }), own);
+    driver.ask(create(`${WEB}/leader`, { nodeKind: 'ephemeral' }), own);
+    const result = expire(driver, session, 'listed');
+    expect(eventsOf(result)).toEqual([
+      'deleted /lock expiry',
+      `deleted ${WEB}/leader expiry`,
+      `changed ${A} loss`,
+    ]);
+    expect(instanceOf(driver)).toMatchObject({ state: 'UP', suspect: true });
+    const keeper = driver.tree.get(A)!.stat.owner;
+    expect(result.session).toEqual({ type: 'ended', session, cause: 'expiry', keeper });
+    expect([...driver.tree.sessions()]).toMatchObject([{ id: keeper, isKeeper: true }]);
+    expect(suspectsOf(driver)).toEqual(['listed']);
+  });
+
+  it('deletes an unlisted instance and records it in a row', () => {
+    const { driver, result } = timedOut('unlisted');
+    expect(eventsOf(result)).toEqual([`deleted ${A} expiry`]);
+    expect([...driver.tree.sessions()]).toEqual([]);
+    expect(driver.tree.members.suspects(WEB).map(({ row }) => row)).toMatchObject([
+      {
+        path: A,
+        source: 'session',
+        revision: driver.tree.revision,
+        time: driver.time,
+        timeoutMs: 10_000,
+        claimRevision: 2,
+        data: register('web', 'a', { port: 1 }).data,
+      },
+    ]);
+  });
+
+  it('leaves no session that a client can use or attach to', () => {
+    const { driver, session, own } = timedOut('listed');
+    expect(driver.answer(register('web', 'b'), own)).toBe('SESSION_EXPIRED');
+    for (const id of [session, driver.tree.get(A)!.stat.owner])
+      for (const secret of [0, 1])
+        expect(
+          driver.answer({ kind: 'attachSession', session: id, secretHash: secretHash(secret) }),
+        ).toBe('SESSION_EXPIRED');
+  });
+
+  it('of a placeholder session ends its suspects', () => {
+    const { driver } = timedOut('listed');
+    expire(driver, driver.tree.get(A)!.stat.owner, 'listed');
+    expect([driver.names(WEB), suspectsOf(driver)]).toEqual([[], []]);
+    expect(driver.tree.departures('web', 'a')).toMatchObject([{ reason: 'expired' }]);
+  });
+
+  it('makes no suspect when suspectTimeoutMs is 0', () => {
+    const { driver, session } = registered();
+    turnSuspectsOff(driver);
+    expect(eventsOf(expire(driver, session, 'listed'))).toEqual([`deleted ${A} expiry`]);
+    expect(suspectsOf(driver)).toEqual([]);
+  });
+});
+
+it.each<[string, (setting: ReturnType<typeof registered>) => unknown]>([
+  ['a closed connection', ({ driver, session }) => expire(driver, session, 'none')],
+  ['a closed session', ({ driver, own }) => driver.ask({ kind: 'closeSession' }, own)],
+  ['a revocation', ({ driver, session }) => driver.ask({ kind: 'revokeSession', session, ...BY })],
+  [
+    'a deregistration',
+    ({ driver }) =>
+      driver.ask({ kind: 'deregister', service: 'web', id: 'a', incarnation: rev(0), ...BY }),
+  ],
+])('%s makes no suspect', (_, end) => {
+  const setting = registered();
+  end(setting);
+  expect([setting.driver.names(WEB), suspectsOf(setting.driver)]).toEqual([[], []]);
+});
+
+it('refuses writes to a listed suspect, which would make it look healthy', () => {
+  const { driver } = timedOut('listed');
+  const data = encodeInstance(spec());
+  const { incarnation } = instanceOf(driver);
+  const set = { kind: 'set', path: A, data, version: -1 } as const;
+  const updated = { kind: 'updateInstance', service: 'web', id: 'a', incarnation, data } as const;
+  const transact = { kind: 'transact', guards: [], operations: [set] } as const;
+  const answers = [set, updated, transact].map((body) => driver.answer(body));
+  expect(answers).toEqual(['DENIED', 'DENIED', 'DENIED']);
+  expect(instanceOf(driver).suspect).toBe(true);
+});
+
+it('a probe timeout makes no suspect of an instance that is too large to be marked DOWN', () => {
+  const { driver, own } = registered();
+  const json = { address: '10.0.0.1', port: 1, state: 'UP', enabled: false, suspect: 'no-mark' };
+  const padding = NODE_DATA_BYTES_MAX - JSON.stringify({ ...json, pad: '' }).length;
+  const data = bytes(JSON.stringify({ ...json, pad: 'x'.repeat(padding) }));
+  expect(driver.answer({ kind: 'set', path: A, data, version: -1 }, own)).toBe('set');
+  driver.ask(REPORT, own);
+  for (const _ of suspectsOf(driver)) update(driver, 'unlist');
+  expect(suspectsOf(driver)).toEqual([]);
+});
+
+it('a listed suspect does not keep its namespace from being removed', () => {
+  const driver = new Driver();
+  driver.ask({ kind: 'createNamespace', name: 'staging', ...BY });
+  timedOut('listed', registered(driver, { namespace: 'staging' }));
+  const removal = { kind: 'removeNamespace', name: 'staging', recursive: true, ...BY } as const;
+  expect(driver.answer(removal)).toBe('done');
+  expect(reloaded(driver.tree).digest()).toBe(driver.tree.digest());
+  // The leader ends the empty placeholder session.
+  for (const { session } of [...driver.tree.keepers()]) expire(driver, session, 'none');
+  driver.tree.checkTree();
+  expect([driver.tree.sessionCount, driver.tree.members.hasSuspects]).toEqual([0, false]);
+});
+
+describe('updateSuspect', () => {
+  it('lists, unlists and ends a suspect', () => {
+    const { driver } = timedOut('unlisted');
+    expect(update(driver, 'list')).toEqual([`created ${A} loss`]);
+    expect(instanceOf(driver)).toMatchObject({ state: 'UP', suspect: true, port: 1 });
+    expect(update(driver, 'list')).toEqual([]);
+    expect(update(driver, 'unlist')).toEqual([`deleted ${A} loss`]);
+    expect(suspectsOf(driver)).toEqual(['unlisted']);
+    update(driver, 'list');
+    expect(update(driver, 'end')).toEqual([`deleted ${A} loss`]);
+    expect(suspectsOf(driver)).toEqual([]);
+  });
+
+  it.each(['unlist', 'end'] as const)('ignores %s for an earlier timeout', (action) => {
+    const { driver } = timedOut('listed');
+    const { revision } = driver.tree;
+    timedOut('listed', registered(driver));
+    driver.ask({ kind: 'updateSuspect', path: A, revision, action });
+    expect(suspectsOf(driver)).toEqual(['listed']);
+  });
+
+  it('ends a suspect that would exceed a quota when listed', () => {
+    const { driver } = timedOut('unlisted');
+    driver.ask(setQuota(WEB, { nodes: 1 }));
+    expect([update(driver, 'list'), suspectsOf(driver)]).toEqual([[], []]);
+  });
+});
+
+describe("the view of ZooKeeper's clients", () => {
+  it('keeps a suspect of a probe timeout, and a restored one', () => {
+    const { driver, own } = registered();
+    const { tree } = driver;
+    expect(driver.apply(REPORT, own).events.map(visibleEventType)).toEqual(['changed']);
+    expect([instanceOf(driver).suspect, tree.hidden.has(A)]).toEqual([true, false]);
+    tree.restored({ revision: rev(2 ** 40), term: asTerm(1), time: driver.time });
+    expect([instanceOf(driver).restored, tree.hidden.has(A)]).toEqual([true, false]);
+  });
+
+  it('subtracts a hidden node only from counts that include it', () => {
+    const { hidden } = timedOut('listed').driver.tree;
+    const paths = ['/', WEB, '/services/api', rootOf('staging')];
+    expect(paths.map((path) => hidden.countBelow(path, () => true))).toEqual([1, 1, 0, 0]);
+    expect(hidden.countBelow('/', (path) => path !== '/services')).toBe(0);
+  });
+});
+
+describe('a registration under the id of a listed suspect', () => {
+  it('takes its node over from any address', () => {
+    const { driver } = timedOut('listed');
+    const { createRevision } = driver.tree.get(A)!.stat;
+    const other = { session: driver.open(), epoch: 1 };
+    const result = driver.apply(register('web', 'a', { port: 99 }), other);
+    expect(result.applied!.outcome).toMatchObject({ tookOver: true, stat: { createRevision } });
+    expect(eventsOf(result)).toEqual([`changed ${A} reclaim`]);
+    expect([instanceOf(driver).suspect, suspectsOf(driver)]).toEqual([undefined, []]);
+  });
+
+  it.each(['ephemeral', 'persistent'] as const)('may be a raw %s create', (nodeKind) => {
+    const { driver } = timedOut('listed');
+    const other = { session: driver.open(), epoch: 1 };
+    expect(driver.ask(create(A, { nodeKind }), other)).toMatchObject({ stat: { version: 0 } });
+    expect(suspectsOf(driver)).toEqual([]);
+    expect(driver.answer(create(A, { nodeKind }), other)).toBe('NODE_EXISTS');
+  });
+});
+
+describe.each(['listed', 'unlisted'] as const)('a suspect that is %s', (listing) => {
+  const data = encodeInstance(spec({ service: 'web', id: 'b', address: '10.0.0.1', port: 1 }));
+  const override = { kind: 'setOverride', service: 'web', id: 'a', who: 'ann' } as const;
+
+  it.each<[string, CommandBody]>([
+    ['its id registers elsewhere', register('web', 'a', { port: 2, isStatic: true })],
+    ['another service takes its port', register('billing', 'b', { port: 1, isStatic: true })],
+    ['a raw create takes its port', create(`${WEB}/b`, { data })],
+    ['an operator deregisters it', { ...override, action: 'deregister', reason: '', until: 0 }],
+    ['an operator drops the suspects', DROP],
+    ['its service is deleted', { kind: 'deleteTree', path: WEB }],
+  ])('ends when %s', (_, body) => {
+    const { driver } = timedOut(listing);
+    expect(driver.ask(body).type).not.toBe('refused');
+    const node = driver.tree.get(A);
+    expect([node && decodeInstance(node)?.suspect, suspectsOf(driver)]).toEqual([undefined, []]);
+  });
+
+  it('stays when another port, address or namespace registers', () => {
+    const { driver } = timedOut(listing);
+    driver.ask({ kind: 'createNamespace', name: 'staging', ...BY });
+    const answers = [
+      driver.answer(register('web', 'b', { port: 2, isStatic: true })),
+      driver.answer(register('web', 'c', { address: '10.0.0.2', port: 1, isStatic: true })),
+      driver.answer(register('web', 'a', { port: 1, isStatic: true }), { namespace: 'staging' }),
+    ];
+    expect(answers).toEqual(['registered', 'registered', 'registered']);
+    expect(suspectsOf(driver)).toEqual([listing]);
+  });
+
+  it('keeps a drain', () => {
+    const { driver } = timedOut(listing);
+    driver.ask({ ...override, action: 'drain', reason: '', until: 0 });
+    expect(driver.tree.members.suspects(WEB)).toMatchObject([{ state: 'DRAINING' }]);
+  });
+
+  it('loses its row in a restore, and stays as a restored instance only if listed', () => {
+    const { driver } = timedOut(listing);
+    driver.tree.restored({ revision: rev(2 ** 40), term: asTerm(1), time: driver.time });
+    driver.tree.checkTree();
+    const node = driver.tree.get(A);
+    expect(suspectsOf(driver)).toEqual([]);
+    expect(node && decodeInstance(node)!.restored).toBe(listing === 'listed' || undefined);
+  });
+
+  it('survives a checkpoint, and still ends by a registration at its address', () => {
+    const { driver } = timedOut(listing);
+    const loaded = new Driver(reloaded(driver.tree));
+    expect(loaded.tree.digest()).toBe(driver.tree.digest());
+    expect(loaded.tree.members.suspects(WEB)).toEqual(driver.tree.members.suspects(WEB));
+    loaded.ask(register('billing', 'b', { port: 1, isStatic: true }));
+    expect([loaded.names(WEB), suspectsOf(loaded)]).toEqual([[], []]);
+  });
+});
+
+function reloaded(tree: Tree): Tree {
+  const dirty = tree.takeDirty();
+  const rows: Row[] = [];
+  for (let slice = dirty.next(100); slice !== undefined; slice = dirty.next(100))
+    rows.push(...slice.puts);
+  const loader = Tree.load(tree.revision);
+  loader.add(rows.sort((a, b) => Buffer.compare(a.key, b.key)));
+  return loader.finish()!;
+}
+
+describe('an unlisted suspect of an empty service', () => {
+  it('ends when a client deletes the service', () => {
+    const { driver } = timedOut('unlisted');
+    expect([driver.answer(remove(WEB)), suspectsOf(driver)]).toEqual(['deleted', []]);
+  });
+
+  it('ends with its namespace', () => {
+    const driver = new Driver();
+    const service = `${rootOf('staging')}${WEB}`;
+    driver.ask({ kind: 'createNamespace', name: 'staging', ...BY });
+    timedOut('unlisted', registered(driver, { namespace: 'staging' }));
+    expect(suspectsOf(driver, service)).toEqual(['unlisted']);
+    driver.ask({ kind: 'removeNamespace', name: 'staging', recursive: true, ...BY });
+    expect(suspectsOf(driver, service)).toEqual([]);
+  });
+
+  it('stays when the service is reaped, and can be listed once the service is back', () => {
+    const { driver } = timedOut('unlisted');
+    const { createRevision, modifyRevision, createCount } = driver.tree.get(WEB)!.stat;
+    const reap = { kind: 'reap', path: WEB, createRevision, modifyRevision, createCount } as const;
+    expect([driver.answer(reap), suspectsOf(driver)]).toEqual(['deleted', ['unlisted']]);
+    driver.ask(register('web', 'b', { port: 2, isStatic: true }));
+    expect(update(driver, 'list')).toEqual([`created ${A} loss`]);
+  });
+});
+
+describe('an instance that was registered with a token', () => {
+  const LIFETIME_MS = 60_000;
+
+  function withToken() {
+    const driver = enforced({ web: { kind: 'role', grants: ['register web'] } });
+    const endsAt = driver.time + LIFETIME_MS;
+    driver.ask(setRule('web', { kind: 'token', roles: ['web'], hash: 'ab'.repeat(32), endsAt }));
+    return registered(driver, { identities: ['token:web'] });
+  }
+
+  it('becomes a suspect while the token is valid', () => {
+    expect(suspectsOf(timedOut('listed', withToken()).driver)).toEqual(['listed']);
+  });
+
+  describe.each<[string, (driver: Driver) => unknown]>([
+    [
+      'was revoked',
+      (driver) => driver.ask({ kind: 'removeRule', what: 'token', name: 'web', ...BY }),
+    ],
+    ['has expired', (driver) => (driver.time += LIFETIME_MS)],
+    [
+      'may not register',
+      (driver) => driver.ask(setRule('web', { kind: 'role', grants: ['read /'] })),
+    ],
+  ])('that %s', (_, invalidate) => {
+    it('does not become a suspect', () => {
+      const { driver, session } = withToken();
+      invalidate(driver);
+      expire(driver, session, 'listed');
+      expect([driver.names(WEB), suspectsOf(driver)]).toEqual([[], []]);
+    });
+
+    it('ends instead of being listed', () => {
+      const { driver } = timedOut('unlisted', withToken());
+      invalidate(driver);
+      expect([update(driver, 'list'), suspectsOf(driver)]).toEqual([[], []]);
+    });
+  });
+});
+
+describe('a probe timeout', () => {
+  function probed() {
+    const setting = registered();
+    return { ...setting, result: setting.driver.apply(REPORT, setting.own) };
+  }
+
+  it('lists the instance as a suspect in its own session', () => {
+    const { driver, session, result } = probed();
+    expect(eventsOf(result)).toEqual([`changed ${A} loss`]);
+    expect(instanceOf(driver)).toMatchObject({ state: 'UP', suspect: true });
+    expect(driver.paths(session)).toEqual([A]);
+    expect(driver.tree.members.suspects(WEB)).toMatchObject([
+      { isListed: true, row: { source: 'probe', timeoutMs: 15_000 } },
+    ]);
+  });
+
+  it('leaves the instance DOWN while it is unlisted, and after it has ended', () => {
+    const { driver } = probed();
+    const states = (['unlist', 'list', 'end'] as const).map((action) => {
+      update(driver, action);
+      return [instanceOf(driver).state, instanceOf(driver).suspect, suspectsOf(driver)];
+    });
+    expect(states).toEqual([
+      ['DOWN', undefined, ['unlisted']],
+      ['UP', true, ['listed']],
+      ['DOWN', undefined, []],
+    ]);
+  });
+
+  it('changes nothing for an instance that is a suspect or DOWN already', () => {
+    const { driver, own } = probed();
+    expect(eventsOf(driver.apply(REPORT, own))).toEqual([]);
+    update(driver, 'end');
+    expect([eventsOf(driver.apply(REPORT, own)), suspectsOf(driver)]).toEqual([[], []]);
+  });
+
+  it('is refused from another session, and for an unknown instance', () => {
+    const { driver, own } = registered();
+    expect(driver.answer(REPORT, { session: driver.open(), epoch: 1 })).toBe('DENIED');
+    expect(driver.answer({ ...REPORT, id: 'b' }, own)).toBe('NO_NODE');
+  });
+
+  it('marks the instance DOWN when suspectTimeoutMs is 0', () => {
+    const { driver, own } = registered();
+    turnSuspectsOff(driver);
+    driver.ask(REPORT, own);
+    expect([instanceOf(driver).state, suspectsOf(driver)]).toEqual(['DOWN', []]);
+  });
+
+  it('ends with the next probe result', () => {
+    const { driver, own } = probed();
+    const { incarnation } = driver.tree.get(A)!.stat;
+    const { data } = register('web', 'a', { port: 1 });
+    driver.ask({ kind: 'updateInstance', service: 'web', id: 'a', data, incarnation }, own);
+    expect([instanceOf(driver).suspect, suspectsOf(driver)]).toEqual([undefined, []]);
+  });
+
+  it('ends when the session is closed', () => {
+    const { driver, own } = probed();
+    driver.ask({ kind: 'closeSession' }, own);
+    expect(suspectsOf(driver)).toEqual([]);
+  });
+});

@@ -1,0 +1,239 @@
+/** All or nothing, at one revision, guards first (contract 10). */
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { validateBody } from '../../../src/codec/command.js';
+import type {
+  Check,
+  Guard,
+  Raise,
+  Transact,
+  TransactOperation,
+  TreeOperation,
+} from '../../../src/model/command.js';
+import { mentioning } from '../../support/errors.js';
+import { bytes, create, Driver, remove, rev, set, sid } from '../../support/state/driver.js';
+
+const transact = (operations: TransactOperation[], guards: Guard[] = []): Transact => ({
+  kind: 'transact',
+  guards,
+  operations,
+});
+
+describe('a transaction', () => {
+  it('sees what its earlier operations did', () => {
+    const driver = new Driver();
+    const outcome = driver.ask(
+      transact([
+        create('/a'),
+        create('/a/b'),
+        set('/a/b', 'x', 0),
+        remove('/a/b', 1),
+        remove('/a'),
+      ]),
+    );
+    expect(outcome.type).toBe('transacted');
+    expect(driver.tree.get('/a')).toBeUndefined();
+  });
+
+  it('is one revision, its nodes and events in order', () => {
+    const driver = new Driver();
+    const { events } = driver.apply(transact([create('/b'), create('/a'), set('/b', 'x')]));
+    expect(events.map((e) => [e.type, e.path, e.revision, e.ordinal])).toEqual([
+      ['created', '/b', 1, 0],
+      ['created', '/a', 1, 1],
+      ['changed', '/b', 1, 2],
+    ]);
+    expect(driver.tree.get('/a')!.stat.ordinal).toBe(1);
+    expect(events[0]!.stat.version).toBe(0);
+    expect(events[2]!.stat.version).toBe(1);
+  });
+
+  it('says which operation was refused, and leaves nothing', () => {
+    const driver = new Driver();
+    driver.ask(create('/kept', { data: bytes('old') }));
+    const before = driver.tree.digest();
+    const body = transact([create('/a'), set('/kept', 'x'), remove('/kept'), create('/no/parent')]);
+    const { applied, events } = driver.apply(body);
+    expect(applied!.outcome).toMatchObject({ type: 'refused', code: 'NO_PARENT', position: 3 });
+    expect(events).toEqual([]);
+    expect(driver.tree.digest()).toBe(before);
+    expect(driver.names('/')).toEqual(['kept']);
+  });
+
+  it('without operations only asks', () => {
+    const driver = new Driver();
+    expect(driver.answer(transact([], [{ path: '/', exists: true }]))).toBe('transacted');
+    expect(driver.answer(transact([], [{ path: '/', exists: false }]))).toBe('GUARD_FAILED');
+  });
+
+  it('creates ephemerals only for a session', () => {
+    const driver = new Driver();
+    const session = driver.open();
+    const body = transact([create('/p'), create('/e', { nodeKind: 'ephemeral' })]);
+    expect(driver.ask(body)).toMatchObject({ code: 'NO_SESSION', position: 1 });
+    expect(driver.answer(body, { session, epoch: 1 })).toBe('transacted');
+  });
+});
+
+describe('a check', () => {
+  const check = (path: string, version = -1): Check => ({ kind: 'check', path, version });
+  const rows: [string, TransactOperation[], string][] = [
+    ['of a node that is there', [check('/a')], 'transacted'],
+    ['of the version that it has', [check('/a', 0)], 'transacted'],
+    ['of the version that it gets before', [set('/a'), check('/a', 1)], 'transacted'],
+    ['of the version that it had before', [set('/a'), check('/a', 0)], 'BAD_VERSION'],
+    ['of the version that it gets later', [check('/a', 1), set('/a')], 'BAD_VERSION'],
+    ['of a node that is made before', [create('/b'), check('/b', 0)], 'transacted'],
+    ['of a node that is made later', [check('/b'), create('/b')], 'NO_NODE'],
+    ['of a node that is deleted before', [remove('/a'), check('/a')], 'NO_NODE'],
+    ['of the root', [check('/', 0)], 'transacted'],
+  ];
+  it.each(rows)('%s: %j is %s', (_, operations, answer) => {
+    const driver = new Driver();
+    driver.ask(create('/a'));
+    const before = driver.tree.digest();
+    expect(driver.answer(transact(operations))).toBe(answer);
+    if (answer !== 'transacted') expect(driver.tree.digest()).toBe(before);
+  });
+
+  it('has a result and a position of its own', () => {
+    const driver = new Driver();
+    const body = transact([check('/'), create('/a'), check('/a', 0)]);
+    const types = ['checked', 'created', 'checked'].map((type) => ({ type }));
+    expect(driver.ask(body)).toMatchObject({ results: types });
+    const late = transact([check('/'), set('/a'), check('/a', 7), set('/a')]);
+    expect(driver.ask(late)).toMatchObject({ code: 'BAD_VERSION', position: 2, detail: '/a' });
+  });
+
+  it('alone changes nothing and tells nobody', () => {
+    const driver = new Driver();
+    expect(driver.apply(transact([check('/')])).events).toEqual([]);
+  });
+});
+
+describe('a guard', () => {
+  const rows: [Guard, boolean, string][] = [
+    [{ path: '/a' }, true, 'states nothing'],
+    [{ path: '/no' }, true, 'states nothing of a node that is not there'],
+    [{ path: '/a', exists: true }, true, 'it is there'],
+    [{ path: '/a', exists: false }, false, 'it is there'],
+    [{ path: '/no', exists: false }, true, 'it is not there'],
+    [{ path: '/no', exists: true }, false, 'it is not there'],
+    [{ path: '/no', version: 0 }, false, 'a version needs a node'],
+    [{ path: '/no', exists: false, version: 0 }, false, 'no node has no version'],
+    [{ path: '/a', version: 1 }, true, 'set once'],
+    [{ path: '/a', version: 0 }, false, 'set once'],
+    [{ path: '/a', createRevision: rev(2) }, true, 'created second'],
+    [{ path: '/a', createRevision: rev(3) }, false, 'created second'],
+    [{ path: '/a', modifyRevision: rev(3) }, true, 'changed third'],
+    [{ path: '/a', modifyRevision: rev(2) }, false, 'changed third'],
+    [{ path: '/a', owner: sid(0) }, true, 'nobody’s'],
+    [{ path: '/e', owner: sid(1) }, true, 'the session’s'],
+    [{ path: '/e', owner: sid(0) }, false, 'the session’s'],
+    [{ path: '/a', exists: true, version: 1, modifyRevision: rev(9) }, false, 'one of them fails'],
+  ];
+  it.each(rows)('%j holds: %s (%s)', (guard, isHeld) => {
+    const driver = new Driver();
+    const session = driver.open();
+    driver.ask(create('/a'));
+    driver.ask(set('/a', 'x'));
+    driver.ask(create('/e', { nodeKind: 'ephemeral' }), { session, epoch: 1 });
+    const outcome = driver.ask(transact([create('/done')], [{ path: '/', exists: true }, guard]));
+    expect(outcome.type).toBe(isHeld ? 'transacted' : 'refused');
+    if (!isHeld) expect(outcome).toMatchObject({ code: 'GUARD_FAILED', position: -2 });
+    expect(driver.tree.get('/done') !== undefined).toBe(isHeld);
+  });
+});
+
+describe('atomicity', () => {
+  const path = fc.constantFrom('/a', '/b', '/a/x', '/a/y', '/a/x/z', '/b/x');
+  const operation: fc.Arbitrary<TreeOperation> = fc.oneof(
+    path.map((p) => create(p)),
+    path.map((p) => create(p, { sequential: true, nodeKind: 'ephemeral' })),
+    path.map((p) => set(p, 'data')),
+    path.map((p) => remove(p)),
+  );
+
+  it('holds whatever the operations: refused ones change nothing, done ones are done in order', () => {
+    fc.assert(
+      fc.property(
+        fc.array(operation, { maxLength: 12 }),
+        fc.array(operation, { minLength: 1, maxLength: 8 }),
+        (first, operations) => {
+          const [whole, single] = [new Driver(), new Driver()];
+          for (const driver of [whole, single]) {
+            const session = driver.open({ secret: 1 });
+            for (const body of first) driver.ask(body, { session, epoch: 1 });
+          }
+          const outcome = whole.ask(transact(operations), { session: 1, epoch: 1 });
+          const singly = operations.map((body) => single.ask(body, { session: 1, epoch: 1 }));
+          const refusedAt = singly.findIndex((result) => result.type === 'refused');
+          if (refusedAt >= 0) {
+            expect(outcome).toEqual({ ...singly[refusedAt], position: refusedAt });
+            expect(nodesOf(whole)).toEqual(nodesOf(replayed(first)));
+          } else {
+            expect(outcome.type).toBe('transacted');
+            expect(pathsOf(whole)).toEqual(pathsOf(single));
+          }
+        },
+      ),
+      { numRuns: 200 },
+    );
+  });
+
+  function replayed(first: TreeOperation[]): Driver {
+    const driver = new Driver();
+    const session = driver.open({ secret: 1 });
+    for (const body of first) driver.ask(body, { session, epoch: 1 });
+    return driver;
+  }
+  const all = { limit: 1e6, bytesMax: 1e9 };
+  const nodesOf = (driver: Driver) => driver.tree.subtree('/', all).nodes;
+  const pathsOf = (driver: Driver) => nodesOf(driver).map((node) => [node.path, node.stat.version]);
+});
+
+describe('numbers that a node had elsewhere', () => {
+  const raise = (path: string, version: number, createCount: number): Raise => {
+    return { kind: 'raise', path, version, createCount };
+  };
+  const made = (driver: Driver, name: string) =>
+    driver.ask(create(`/queue/${name}`, { sequential: true }));
+
+  it('are those that it goes on from: the next sequential name sorts last', () => {
+    const driver = new Driver();
+    driver.ask(transact([create('/queue'), create('/queue/n-0000000041'), raise('/queue', 3, 42)]));
+    expect(made(driver, 'n-')).toMatchObject({ path: '/queue/n-0000000042' });
+    expect(driver.answer(set('/queue', 'x', 3))).toBe('set');
+  });
+
+  it('fit into 32 bits, which is all that ZooKeeper’s clients can compare: the highest version is followed by 0', () => {
+    const driver = new Driver();
+    driver.ask(transact([create('/a'), raise('/a', 2 ** 31 - 1, 0)]));
+    expect(driver.answer(set('/a', 'x', 2 ** 31 - 1))).toBe('set');
+    expect(driver.answer(set('/a', 'y', 0))).toBe('set');
+  });
+
+  it('never fall', () => {
+    const driver = new Driver();
+    driver.ask(transact([create('/queue'), raise('/queue', 3, 42)]));
+    const before = driver.tree.digest();
+    expect(driver.apply(transact([raise('/queue', 2, 41)])).events).toEqual([]);
+    expect(driver.tree.digest()).toBe(before);
+  });
+
+  it('need what creating and writing needs, but not for a node of the same transaction', () => {
+    const driver = new Driver();
+    const acl = [{ scheme: 'world', id: 'anyone', permissions: 1 }];
+    expect(driver.answer(transact([create('/a', { acl }), raise('/a', 1, 1)]))).toBe('transacted');
+    expect(driver.answer(transact([raise('/a', 1, 2)]))).toBe('DENIED');
+    expect(driver.answer(transact([raise('/a', 2, 1)]))).toBe('DENIED');
+    expect(driver.answer(transact([raise('/a', 1, 1)]))).toBe('transacted');
+  });
+
+  it('have the ten digits of a suffix, and no more', () => {
+    const problem = (createCount: number) =>
+      validateBody(transact([raise('/a', 0, createCount)]))?.message;
+    expect(problem(9_999_999_999)).toBeUndefined();
+    expect(problem(10_000_000_000)).toEqual(mentioning('createCount', '9999999999'));
+  });
+});

@@ -1,0 +1,361 @@
+/** Goal: what people set is there again when it was overwritten or deleted, and what programs write all day costs nothing. */
+import { describe, expect, it } from 'vitest';
+import { asRevision } from '../../../src/model/ids.js';
+import {
+  AUTHOR_CHARACTERS_MAX,
+  PAST_BRIEF_PER_PATH_MAX,
+  PAST_BYTES_MAX,
+  PAST_PATH_BYTES_MAX,
+  PAST_STOOD_MS,
+  PAST_VALUES_PER_PATH_MAX,
+} from '../../../src/model/limits.js';
+import { rootOf } from '../../../src/model/namespace.js';
+import { Tree } from '../../../src/state/state-machine.js';
+import {
+  type Asking,
+  bytes,
+  create,
+  Driver,
+  register,
+  remove,
+  set,
+} from '../../support/state/driver.js';
+
+const ANN = { identities: ['ip:10.0.0.1', 'token:ann'] };
+const BOB = { identities: ['ip:10.0.0.2', 'token:bob'] };
+
+class People extends Driver {
+  /** Between two changes. */
+  stepMs = 0;
+
+  override apply(...[body, asking]: Parameters<Driver['apply']>) {
+    this.time += this.stepMs - 1000;
+    return super.apply(body, asking);
+  }
+
+  make(path: string, data: string, asking: Asking = ANN): void {
+    expect(this.answer(create(path, { data: bytes(data) }), asking)).toBe('created');
+  }
+
+  set(path: string, data: string, asking: Asking = ANN): void {
+    expect(this.answer(set(path, data), asking)).toBe('set');
+  }
+
+  wait(ms = PAST_STOOD_MS): void {
+    this.time += ms;
+  }
+
+  /** The latest first. */
+  had(path: string): string[] {
+    return this.past(path).map(({ data }) => Buffer.from(data).toString());
+  }
+
+  past(path: string, identities = ANN.identities) {
+    return this.tree.valuesAt(path, { identities }).filter(({ end }) => end !== undefined);
+  }
+}
+
+function reloaded(tree: Tree): Tree {
+  const rows = [];
+  const dirty = tree.takeDirty();
+  for (let slice = dirty.next(1e6); slice !== undefined; slice = dirty.next(1e6))
+    rows.push(...slice.puts);
+  rows.sort((a, b) => Buffer.compare(a.key, b.key));
+  const loader = Tree.load(asRevision(tree.revision));
+  loader.add(rows);
+  return loader.finish()!;
+}
+
+describe('a value that is overwritten', () => {
+  it('is kept when it stood for ten seconds, with who wrote it and who ended it', () => {
+    const people = new People();
+    people.make('/limit', 'one');
+    const { time: wroteAt } = people;
+    people.wait();
+    people.set('/limit', 'two', BOB);
+    const end = { revision: 2, time: people.time, who: 'token:bob', why: '', isDeleted: false };
+    const one = { revision: 1, time: wroteAt, version: 0, who: 'token:ann', why: '', acl: [], end };
+    const two = { revision: 2, time: people.time, version: 1, who: 'token:bob', why: '', acl: [] };
+    expect(people.tree.valuesAt('/limit', ANN)).toEqual([
+      { ...two, data: bytes('two'), end: undefined },
+      { ...one, data: bytes('one') },
+    ]);
+  });
+
+  it('is kept at once when somebody else overwrites it', () => {
+    const people = new People();
+    people.make('/limit', 'one');
+    people.set('/limit', 'two', BOB);
+    people.set('/limit', 'three', ANN);
+    expect(people.had('/limit')).toEqual(['two', 'one']);
+  });
+
+  it('costs nothing where one program writes all the time', () => {
+    const people = new People();
+    people.stepMs = 1;
+    people.make('/count', '0');
+    for (let i = 1; i <= 100; i++) people.set('/count', `${i}`);
+    expect(people.had('/count')).toEqual([]);
+  });
+
+  it('is not kept when the same is written again, nor when it was empty', () => {
+    const people = new People();
+    people.make('/limit', '');
+    people.wait();
+    people.set('/limit', 'one');
+    people.wait();
+    people.set('/limit', 'one', BOB);
+    expect(people.had('/limit')).toEqual([]);
+  });
+
+  it('does not push out what stood for long, however many write in turn', () => {
+    const people = new People();
+    people.isChecking = false;
+    people.make('/limit', 'long 0');
+    for (let i = 1; i <= PAST_VALUES_PER_PATH_MAX; i++) {
+      people.wait();
+      people.set('/limit', `long ${i}`);
+    }
+    people.stepMs = 10;
+    for (let i = 0; i < 3_000; i++) people.set('/limit', `${i}`, i % 2 === 0 ? ANN : BOB);
+    people.tree.checkTree();
+    const had = people.had('/limit');
+    expect(had).toHaveLength(PAST_VALUES_PER_PATH_MAX);
+    const long = had.filter((text) => text.startsWith('long'));
+    expect(long).toHaveLength(PAST_VALUES_PER_PATH_MAX - PAST_BRIEF_PER_PATH_MAX);
+  });
+
+  it('is lost when it is too large, and pushes out the oldest of its path before that', () => {
+    const people = new People();
+    people.make('/big', 'first');
+    const third = 'x'.repeat(PAST_PATH_BYTES_MAX / 3);
+    for (const data of ['a', 'b', 'c', 'd'].map((letter) => letter + third)) {
+      people.wait();
+      people.set('/big', data);
+    }
+    people.wait();
+    people.set('/big', 'x'.repeat(PAST_PATH_BYTES_MAX));
+    people.wait();
+    people.set('/big', 'small');
+    expect(people.had('/big').map((data) => data[0])).toEqual(['d', 'c']);
+  });
+});
+
+describe('a value whose node goes', () => {
+  it('outlives it, and the next node at its path', () => {
+    const people = new People();
+    people.make('/limit', 'one');
+    people.wait();
+    people.ask(remove('/limit'), BOB);
+    expect(people.past('/limit')).toMatchObject([
+      { who: 'token:ann', end: { who: 'token:bob', isDeleted: true } },
+    ]);
+    people.make('/limit', 'two');
+    people.ask(remove('/limit'), BOB);
+    expect(people.had('/limit')).toEqual(['two', 'one']);
+  });
+
+  it('outlives a whole branch', () => {
+    const people = new People();
+    people.make('/config', '');
+    people.make('/config/a', 'one');
+    people.make('/config/b', 'two');
+    people.wait();
+    people.ask({ kind: 'deleteTree', path: '/config' });
+    expect([people.had('/config'), people.had('/config/a'), people.had('/config/b')]).toEqual([
+      [],
+      ['one'],
+      ['two'],
+    ]);
+  });
+
+  it('is not kept of what comes and goes by itself, nor of instances', () => {
+    const people = new People();
+    const session = people.open();
+    const asking = { session, epoch: 1, seq: 0, ...ANN };
+    const data = bytes('x');
+    people.ask(create('/own', { data, nodeKind: 'ephemeral' }), asking);
+    people.ask(create('/job-', { data, sequential: true }), ANN);
+    people.ask(create('/cache', { data, nodeKind: 'ttl', ttlMs: 60_000 }), ANN);
+    people.ask(register('web', 'a', { isStatic: true }), ANN);
+    const paths = ['/own', '/job-0000000001', '/cache', '/services/web/a'];
+    people.wait();
+    for (const path of paths) {
+      expect(people.answer(set(path, 'y'), { ...asking, ...BOB }), path).toBe('set');
+      expect(people.answer(remove(path), BOB), path).toBe('deleted');
+      expect(people.had(path), path).toEqual([]);
+    }
+  });
+
+  it('goes with its namespace: the next of that name begins with nothing', () => {
+    const people = new People();
+    const by = { name: 'staging', who: '', why: '' };
+    const there = { ...ANN, namespace: 'staging' };
+    people.ask({ kind: 'createNamespace', ...by });
+    people.make('/limit', 'one', there);
+    people.wait();
+    people.set('/limit', 'two', there);
+    expect(people.had(`${rootOf('staging')}/limit`)).toEqual(['one']);
+    expect(people.had('/limit')).toEqual([]);
+    people.wait();
+    people.ask({ kind: 'removeNamespace', ...by, recursive: true });
+    people.ask({ kind: 'createNamespace', ...by });
+    expect(people.had(`${rootOf('staging')}/limit`)).toEqual([]);
+  });
+});
+
+it('a transaction that is refused leaves nothing', () => {
+  const people = new People();
+  people.make('/limit', 'one');
+  people.wait();
+  const operations = [set('/limit', 'two'), remove('/limit'), remove('/nothing')];
+  expect(people.answer({ kind: 'transact', guards: [], operations })).toBe('NO_NODE');
+  expect(people.had('/limit')).toEqual([]);
+  people.ask({ kind: 'transact', guards: [], operations: operations.slice(0, 2) });
+  expect(people.had('/limit')).toEqual(['one']);
+});
+
+it('neither names the digest of a password nor takes a long name', () => {
+  const people = new People();
+  people.make('/limit', 'one', { identities: ['ip:10.0.0.1', 'digest:ann:c2VjcmV0'] });
+  people.set('/limit', 'two', { identities: [`cert:${'x'.repeat(1_000)}`] });
+  const [value] = people.past('/limit');
+  expect(value?.who).toBe('digest:ann');
+  expect(value?.end?.who).toHaveLength(AUTHOR_CHARACTERS_MAX);
+});
+
+describe('when all that fits is taken', () => {
+  const MEGABYTE = 1024 * 1024;
+  const data = new Uint8Array(250 * 1024).fill(120);
+
+  /** Nodes that a program makes and removes. */
+  function churn(people: People, folder: string, count: number): void {
+    for (let i = 0; i < count; i++) {
+      people.ask(create(`${folder}/${i}`, { data }), ANN);
+      people.ask(remove(`${folder}/${i}`), BOB);
+    }
+  }
+
+  function full(): People {
+    const people = new People();
+    people.isChecking = false;
+    for (const folder of ['/config', '/jobs', '/cache']) people.make(folder, '');
+    people.make('/config/limit', 'one');
+    people.set('/config/limit', 'two', BOB);
+    churn(people, '/cache', 40);
+    churn(people, '/jobs', 300);
+    return people;
+  }
+
+  it('the oldest goes of what takes most, and small things stay', () => {
+    const people = full();
+    people.tree.checkTree();
+    expect(people.had('/config/limit')).toEqual(['one']);
+    expect(people.had('/cache/0')).toHaveLength(1);
+    expect([people.had('/jobs/0').length, people.had('/jobs/299').length]).toEqual([0, 1]);
+    const { bytes: taken } = people.tree.pastFigures;
+    expect(taken).toBeGreaterThan(PAST_BYTES_MAX - MEGABYTE);
+    expect(taken).toBeLessThanOrEqual(PAST_BYTES_MAX);
+  });
+
+  it('a member that has loaded its state chooses as all others do', () => {
+    const people = full();
+    const other = new People(reloaded(people.tree));
+    other.isChecking = false;
+    other.time = people.time;
+    expect(other.tree.digest()).toBe(people.tree.digest());
+    for (const each of [people, other]) {
+      churn(each, '/cache', 200);
+      each.set('/config/limit', 'three');
+    }
+    expect(other.tree.digest()).toBe(people.tree.digest());
+    other.tree.checkTree();
+  });
+});
+
+describe('the reasons that people give', () => {
+  const by = { who: 'ann@ops1', why: 'more room' };
+
+  it('stand beside what they wrote, and beside what they ended', () => {
+    const people = new People();
+    people.make('/limit', 'one');
+    people.wait();
+    people.ask({ kind: 'transact', guards: [], operations: [set('/limit', 'two')], by }, ANN);
+    people.ask({ kind: 'deleteTree', path: '/limit', by: { who: '', why: 'not used' } }, BOB);
+    const signed = { who: 'ann@ops1 as token:ann', why: 'more room' };
+    expect(people.past('/limit')).toMatchObject([
+      { ...signed, end: { who: 'token:bob', why: 'not used', isDeleted: true } },
+      { who: 'token:ann', why: '', end: signed },
+    ]);
+  });
+});
+
+describe('who may read what stood there', () => {
+  const only = (id: string) => [{ scheme: 'token', id, permissions: 31 }];
+
+  it('is who might read it then', () => {
+    const people = new People();
+    people.ask(create('/key', { data: bytes('secret'), acl: only('ann') }), ANN);
+    people.wait();
+    people.set('/key', 'public');
+    people.ask({ kind: 'setAcl', path: '/key', acl: [], version: -1 }, ANN);
+    expect(people.past('/key', ANN.identities)).toHaveLength(1);
+    expect(people.past('/key', BOB.identities)).toEqual([]);
+  });
+
+  it('sees nothing from before what he may not see, also once the node is gone', () => {
+    const people = new People();
+    people.make('/key', 'secret');
+    people.set('/key', 'other', BOB);
+    people.ask({ kind: 'setAcl', path: '/key', acl: only('ann'), version: -1 }, ANN);
+    people.ask(remove('/key'), ANN);
+    expect(people.past('/key', ANN.identities)).toHaveLength(2);
+    expect(people.past('/key', BOB.identities)).toEqual([]);
+  });
+});
+
+describe('what is to be forgotten', () => {
+  const forget = (value = 0) =>
+    ({
+      kind: 'forget',
+      path: '/key',
+      value: asRevision(value),
+      who: 'ann',
+      why: 'leaked',
+    }) as const;
+
+  function withSecrets(): People {
+    const people = new People();
+    people.make('/key', 'one');
+    people.set('/key', 'two', BOB);
+    people.set('/key', 'three', ANN);
+    return people;
+  }
+
+  it('is gone for good, one value or all, and the audit says by whom', () => {
+    const people = withSecrets();
+    expect(people.ask(forget(1), ANN)).toEqual({ type: 'removed', nodes: 1 });
+    expect(people.had('/key')).toEqual(['two']);
+    expect(people.ask(forget(), ANN)).toEqual({ type: 'removed', nodes: 1 });
+    expect(people.had('/key')).toEqual([]);
+    expect(people.tree.get('/key')?.data).toEqual(bytes('three'));
+    expect(people.answer(forget(), ANN)).toBe('NO_NODE');
+    const { entries } = people.tree.audit({ before: asRevision(0), limit: 9 });
+    const act = { action: 'forget', subject: '/key', who: 'ann', why: 'leaked' };
+    expect(entries).toMatchObject([act, act]);
+    expect(reloaded(people.tree).valuesAt('/key', ANN)).toHaveLength(1);
+  });
+
+  it('stays for whoever may not write there, now or then', () => {
+    const people = withSecrets();
+    const acl = [{ scheme: 'token', id: 'ann', permissions: 31 }];
+    people.ask({ kind: 'setAcl', path: '/key', acl, version: -1 }, ANN);
+    expect(people.answer(forget(), BOB)).toBe('DENIED');
+    people.set('/key', 'four', ANN);
+    people.wait();
+    people.set('/key', 'five', ANN);
+    people.ask({ kind: 'setAcl', path: '/key', acl: [], version: -1 }, ANN);
+    expect(people.answer(forget(), BOB)).toBe('DENIED');
+    expect(people.answer(forget(1), BOB)).toBe('removed');
+  });
+});

@@ -1,0 +1,94 @@
+/**
+ * Goal: new data take the place of a member's former as a whole, wherever a crash comes between. Method: each state that one
+ * can leave, made by the same renames on a real disk, is opened.
+ */
+import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { readFolder } from '../../../src/server/data-dir.js';
+import { isData, replaceData, settleUnlocked } from '../../../src/storage/data-dir-swap.js';
+import { openStorage } from '../../../src/storage/open.js';
+import { storeMember } from '../../support/storage/stored-member.js';
+
+const STAMP = '20261223T184500Z';
+
+async function idOf(directory: string): Promise<string> {
+  const storage = await openStorage(directory);
+  const { memberId } = storage.identity!;
+  await storage.openLog();
+  await storage.close();
+  return memberId;
+}
+
+interface Disk {
+  readonly directory: string;
+  readonly made: string;
+  /** Of the former member, and of the new one. */
+  readonly ids: readonly [string, string];
+}
+
+async function prepare(): Promise<Disk> {
+  const directory = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const made = join(directory, 'unfinished-1');
+  await storeMember(await openStorage(directory), { trim: false });
+  // After the former was opened: that removes what nobody has finished.
+  await storeMember(await openStorage(made), { trim: false });
+  const storage = await openStorage(made);
+  const own = storage.identity!;
+  await storage.close();
+  mkdirSync(join(directory, 'backups'));
+  return { directory, made, ids: [(await readFolder(directory))!.memberId, own.memberId] };
+}
+
+const namesIn = (directory: string): string[] => readdirSync(directory).sort();
+
+test('the former data stay in a folder, and what is none of a member stays where it is', async () => {
+  const { directory, made } = await prepare();
+  const former = namesIn(directory).filter(isData);
+  const before = await replaceData(directory, made, STAMP);
+  expect(before).toBe(join(directory, `before-${STAMP}`));
+  expect(namesIn(before!)).toEqual(former);
+  const beside = namesIn(directory).filter((name) => !isData(name));
+  expect(beside).toEqual(['backups', `before-${STAMP}`, 'lock']);
+  expect(await replaceData(join(directory, 'backups'), before!, STAMP)).toBeUndefined();
+});
+
+/** The renames in their order, as often as a crash lets them happen. */
+function* steps({ directory, made }: Disk): Generator<void> {
+  const [next, arriving, before] = ['next', 'arriving', 'before'].map((kind) =>
+    join(directory, `${kind}-${STAMP}`),
+  ) as [string, string, string];
+  const moveAll = function* (from: string, to: string) {
+    for (const name of readdirSync(from).filter(isData))
+      yield renameSync(join(from, name), join(to, name));
+  };
+  yield renameSync(made, next);
+  yield mkdirSync(before);
+  yield* moveAll(directory, before);
+  yield renameSync(next, arriving);
+  yield* moveAll(arriving, directory);
+}
+
+test('a crash at any moment leaves the former or the new, for members and for who reads the directory', async () => {
+  for (let done = 0, isOver = false; !isOver; done++) {
+    const disk = await prepare();
+    const doing = steps(disk);
+    for (let i = 0; i < done; i++) isOver = doing.next().done === true;
+    if (done % 2 === 0) await settleUnlocked(disk.directory);
+    const [former, made] = disk.ids;
+    expect([done, await idOf(disk.directory)]).toEqual([done, done === 0 ? former : made]);
+    const left = namesIn(disk.directory).filter((name) => !isData(name));
+    const aside = done === 0 ? [] : [`before-${STAMP}`];
+    expect(left).toEqual(['backups', ...aside, 'lock']);
+    if (done > 0) expect(await idOf(join(disk.directory, aside[0]!))).toBe(former);
+  }
+});
+
+test('what somebody left there who had decided nothing goes', async () => {
+  const { directory } = await prepare();
+  writeFileSync(join(directory, 'unfinished-1', 'identity.json'), 'half');
+  await idOf(directory);
+  expect(namesIn(directory)).not.toContain('unfinished-1');
+});
