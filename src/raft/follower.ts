@@ -118,9 +118,16 @@ export function stepCommit(state: ConsensusState, { from, index, indexTerm }: Co
   commitPromised(state);
 }
 
-/** To be called when the disk has more. */
+/**
+ * Commits the durable part of what the leader's commit message covers. Call it when the durable
+ * index advances. A part that ends in an earlier term is not committed: a later leader can replace
+ * it even though it is on a majority of disks (thesis 3.6.2).
+ */
 export function commitPromised(state: ConsensusState): void {
-  commitTo(state, asIndex(Math.min(state.promisedIndex, state.unstable.durableIndex)));
+  const { log, promisedIndex, unstable } = state;
+  const index = asIndex(Math.min(promisedIndex, unstable.durableIndex));
+  if (index <= state.commitIndex) return;
+  if (log.termAt(index) === log.termAt(promisedIndex)) commitTo(state, index);
 }
 
 /** A commit index that our log does not reach: we have lost entries that we once acknowledged. */

@@ -229,7 +229,8 @@ export function truncateLog(state: ConsensusState, from: Index): void {
   state.log.truncate(from);
   state.configurations.truncate(from);
   state.unstable.truncated(from);
-  state.promisedIndex = asIndex(Math.min(state.promisedIndex, from - 1));
+  // The remaining entries may be of an earlier term, which the promise did not cover on their own.
+  if (from <= state.promisedIndex) state.promisedIndex = NO_INDEX;
 }
 
 /** Never back, never past the log. */

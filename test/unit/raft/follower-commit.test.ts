@@ -1,0 +1,108 @@
+/**
+ * Where two voters are a majority, a follower commits an entry as soon as it is on the leader's
+ * disk and on its own. These tests cover that rule across changes of term and of membership.
+ */
+import { describe, expect, it } from 'vitest';
+import { configurationOf } from '../../support/raft/entries.js';
+import { Cluster } from './support/cluster.js';
+import { ELECTION, elected, logOf, propose, send } from './support/thesis.js';
+
+/** Delivers messages until the member leads. What it sends as the leader stays undelivered. */
+function campaign(cluster: Cluster, name: string): void {
+  for (const { id } of cluster.members.values())
+    cluster.act(id, ({ raft }) => raft.leader && raft.peerDown(raft.leader));
+  for (let ticks = 0; cluster.get(name).raft.role !== 'leader'; ticks++) {
+    expect(ticks, `${name} is elected`).toBeLessThan(4 * ELECTION);
+    cluster.tick(name);
+    while (cluster.deliver(({ type }) => type.startsWith('vote')) > 0);
+  }
+}
+
+/**
+ * Figure 3.7 of the thesis. a leads term 3 and has 2@1 and 3@3 on disk. b has 2@1 on disk, is still
+ * writing 3@3, and has received the commit message for it. c is down, with 2@2 on disk.
+ */
+function withEarlierTermOnTwoDisks(): Cluster {
+  const cluster = new Cluster(['a', 'b', 'c'], { limits: { appendBytesMax: 1 } });
+  cluster.elect('a');
+  propose(cluster, 'a', 'old');
+  cluster.crash('a');
+  campaign(cluster, 'c');
+  cluster.crash('c');
+  cluster.restart('a');
+  campaign(cluster, 'a');
+  const b = cluster.get('b');
+  while (b.raft.durableIndex < 2) expect(cluster.deliver()).toBeGreaterThan(0);
+  b.isSlow = true;
+  cluster.settle();
+  expect(cluster.trace).toContain('a→b commit term=3 entry=3@3');
+  expect([b.raft.lastIndex, b.raft.durableIndex]).toEqual([3, 2]);
+  return cluster;
+}
+
+describe('an entry of an earlier term on the disks of the leader and one follower', () => {
+  it('is committed by the follower only with an entry of the current term', () => {
+    const cluster = withEarlierTermOnTwoDisks();
+    expect(cluster.get('b').raft.commitIndex).toBe(1);
+    cluster.act('b', (b) => b.persist());
+    expect(cluster.get('b').raft.commitIndex).toBe(3);
+  });
+
+  it('has not been applied when the next leader replaces it', () => {
+    const cluster = withEarlierTermOnTwoDisks();
+    cluster.crash('a');
+    cluster.crash('b');
+    cluster.get('b').isSlow = false;
+    cluster.restart('b');
+    cluster.restart('c');
+    campaign(cluster, 'c');
+    cluster.settle();
+    expect(logOf(cluster, 'b')).toEqual(['@1', '@2', '@4']);
+    expect(cluster.everApplied.get(2)).toBe('2@2:noop:');
+  });
+});
+
+describe('a commit message for an entry that the follower is still writing', () => {
+  it('commits the durable entries of the same term', () => {
+    const cluster = new Cluster(['a', 'b', 'c']);
+    send(cluster, 'a→b append term=1 prev=0@0 commit=0 1@1:x');
+    cluster.get('b').isSlow = true;
+    send(cluster, 'a→b append term=1 prev=1@1 commit=0 2@1:y');
+    send(cluster, 'a→b commit term=1 entry=2@1');
+    expect(cluster.get('b').raft.commitIndex).toBe(1);
+  });
+
+  it('commits nothing once that entry is truncated', () => {
+    const cluster = new Cluster(['a', 'b', 'c']);
+    cluster.get('b').isSlow = true;
+    send(cluster, 'a→b append term=3 prev=0@0 commit=0 1@1:x 2@3:y');
+    send(cluster, 'a→b commit term=3 entry=2@3');
+    send(cluster, 'c→b append term=4 prev=1@1 commit=0 2@4:z');
+    cluster.act('b', (b) => b.persist());
+    expect(cluster.get('b').raft.durableIndex).toBe(1);
+    expect(cluster.get('b').raft.commitIndex).toBe(0);
+  });
+});
+
+describe('an entry that a learner commits before it receives its own promotion', () => {
+  it('survives when the leader crashes and loses the promotion', () => {
+    const cluster = elected(['a', 'b', '+c']);
+    cluster.isolate('b');
+    propose(cluster, 'a', 'x');
+    cluster.deliver(({ to }) => to === 'c');
+    cluster.get('a').isSlow = true;
+    cluster.act('a', ({ raft }) => raft.proposeConfiguration(configurationOf(['a', 'b', 'c'])));
+    cluster.deliver(({ type }) => type === 'commit');
+    expect(cluster.get('c').raft.lastIndex).toBe(2);
+    expect(cluster.get('c').raft.commitIndex).toBe(2);
+
+    cluster.crash('a');
+    cluster.get('a').isSlow = false;
+    cluster.restart('a');
+    cluster.heal();
+    expect(() => cluster.elect('b')).toThrow('b was not elected');
+    campaign(cluster, 'a');
+    cluster.settle();
+    expect(logOf(cluster, 'b')).toContain('x@1');
+  });
+});
