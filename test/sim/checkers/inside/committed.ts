@@ -45,8 +45,8 @@ export class Committed {
   }
 
   /**
-   * What this member takes for committed since the last look. `electorates`: the logs of those that vote by its
-   * configuration, and by the one that is committed. A majority of either will do: the two differ by one member, so they overlap.
+   * Checks what this member has committed since the last call. `electorates` holds the voters' logs
+   * for each configuration that `CommitConfigurations` returns. A majority of any one is enough.
    */
   follow(seen: Seen, raft: Raft, electorates: readonly (readonly Holder[])[]): void {
     const { written } = seen.log;

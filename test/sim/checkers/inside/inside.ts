@@ -10,6 +10,7 @@ import type { SimCluster, StepCheck } from '../../parts.js';
 import type { SimMember } from '../../sim-member.js';
 import type { Truth } from '../history.js';
 import { TruthLog } from '../truth.js';
+import { CommitConfigurations } from './commit-configurations.js';
 import { Committed, type Seen } from './committed.js';
 import { Configurations } from './configurations.js';
 import { DeadSessions } from './dead-sessions.js';
@@ -45,6 +46,7 @@ export class Inside implements StepCheck {
   readonly #watched: Watched[];
   readonly #leaders: Leaders;
   readonly #configurations: Configurations;
+  readonly #commitConfigurations = new CommitConfigurations();
   readonly #states: States;
   readonly #ends: Ends;
   readonly #power: PowerProbe;
@@ -158,10 +160,11 @@ export class Inside implements StepCheck {
     const { member, seen, monotony } = life;
     const { sim, log } = watched;
     const { raft, tree } = member.core;
+    this.#commitConfigurations.observe(raft);
     if (raft.commitIndex > seen.compared) {
-      // A follower may know that a majority has an entry after a change of members has entered the log behind it.
-      const configurations = new Set([raft.configuration, raft.settledConfiguration]);
-      const electorates = [...configurations].map((each) => this.#electorateOf(each));
+      const electorates = this.#commitConfigurations
+        .of(raft)
+        .map((each) => this.#electorateOf(each));
       this.committed.follow(seen, raft, electorates);
     }
     const electorate = () => this.#electorateOf(raft.configuration);

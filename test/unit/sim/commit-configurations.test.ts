@@ -1,0 +1,57 @@
+/** The majority check (C1) for a follower that has not received its leader's latest configuration. */
+import { describe, expect, it } from 'vitest';
+import { asIndex, asTerm } from '../../../src/model/ids.js';
+import { CommitConfigurations } from '../../sim/checkers/inside/commit-configurations.js';
+import { raftAt, run, Setting } from '../../sim/checkers/proof/setting.js';
+import { configurationOf } from '../../support/raft/entries.js';
+
+interface Scenario {
+  /** The members of the follower's configuration. */
+  readonly before: string;
+  /** The members of the leader's configuration. */
+  readonly after: string;
+  readonly leaderTerm?: number;
+}
+
+/** What the checker reports when c commits an entry of term 1 that is on the disks of a and c. */
+function check({ before, after, leaderTerm = 1 }: Scenario): string {
+  const setting = new Setting();
+  const logs = new Map(['a', 'b', 'c', 'd', 'e'].map((name) => [name, setting.log(name)]));
+  for (const name of ['a', 'c']) logs.get(name)!.writing({ runs: [run(1, 1)] })();
+  const known = configurationOf(before.split(' '));
+  const latest = configurationOf(after.split(' '));
+  const leader = raftAt([1], { role: 'leader', term: asTerm(leaderTerm), configuration: latest });
+  const follower = raftAt([1], {
+    commitIndex: asIndex(1),
+    configuration: known,
+    settledConfiguration: known,
+  });
+  const configurations = new CommitConfigurations();
+  for (const raft of [leader, follower]) configurations.observe(raft);
+  const electorates = configurations
+    .of(follower)
+    .map(({ voters }) => voters.map(({ name }) => logs.get(name)!));
+  setting.committed.follow({ name: 'c', log: logs.get('c')!, compared: 0 }, follower, electorates);
+  return setting.found;
+}
+
+describe('a commit by a follower that lacks the latest configuration', () => {
+  it.each([
+    { before: 'a b +c', after: 'a b c' },
+    { before: 'a b c d', after: 'a b c' },
+  ])("is accepted with a majority of the leader's voters: $before to $after", (scenario) => {
+    expect(check(scenario)).toBe('');
+  });
+
+  it.each([
+    { before: 'a b +c', after: 'a b +c +d' },
+    { before: 'a b +c +d', after: 'a b d +c' },
+    { before: 'a b c d e', after: 'a b c d' },
+  ])('is reported with a majority of neither configuration: $before to $after', (scenario) => {
+    expect(check(scenario)).toMatch(/^C1: c takes 1 /);
+  });
+
+  it('is reported with a majority only in the configuration of the leader of another term', () => {
+    expect(check({ before: 'a b +c', after: 'a b c', leaderTerm: 2 })).toMatch(/^C1: c takes 1 /);
+  });
+});
