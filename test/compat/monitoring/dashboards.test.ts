@@ -1,8 +1,8 @@
 /**
  * Goal: every panel of the dashboards has something to show of real members, and a loss can be seen in each that is to show it.
  * Method: a real Prometheus asks a cluster, a caller and this machine, while most of a service and the leader are lost. Then it
- * is asked every query as Grafana would. A quarter of an hour passes in fifteen seconds. One server leaves on purpose: those that are
- * lost with too many others stay on the roll as suspects.
+ * is asked every query as Grafana would. A quarter of an hour passes in fifteen seconds. One server leaves on purpose.
+ * All instances of a second service time out, because suspects are served only as a last resort.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -32,6 +32,7 @@ const PROGRAM = fileURLToPath(
 const EXPORTER = 'prometheus-node-exporter';
 const CALM_MS = 12_000;
 const LOST_MS = 12_000;
+const TTL_MS = 4_000;
 const LOOK_EVERY_MS = 2_000;
 const LOOKS_MAX = 10;
 
@@ -39,7 +40,7 @@ const LOOKS_MAX = 10;
 const TELLING = [
   'Rollcall: every day: Instances missing',
   'Rollcall: every day: Losses of members that are survived now',
-  'Rollcall: every day: 1. Services below what is expected',
+  'Rollcall: every day: 1. Services that are degraded or down',
   'Rollcall: every day: Instances that are UP',
   'Rollcall: every day: 2. Who left, and why',
   'Rollcall: every day: 3. Losses of members that are survived',
@@ -73,6 +74,15 @@ async function startInstances(endpoints: readonly string[], ids: readonly string
 async function startOne(client: Client, id: string): Promise<Registration> {
   const port = await listen(createServer((_, response) => response.end()));
   return client.register('web', { address: '127.0.0.1', port }, { id });
+}
+
+/** Registers three instances and never renews them, so that they are served as suspects. */
+async function registerExpiring(httpAddress: string): Promise<void> {
+  for (const port of [1, 2, 3]) {
+    const url = `http://${httpAddress}/api/v1/services/silent/instances/${port}`;
+    const body = JSON.stringify({ port, ttlMs: TTL_MS });
+    expect((await fetch(url, { method: 'PUT', body })).status).toBe(200);
+  }
 }
 
 async function listen(server: Server): Promise<number> {
@@ -171,6 +181,7 @@ test('each panel has something to show, and a loss is seen in each that is to sh
   const lostAt = Date.now() / 1000;
   lose();
   await leaving.close();
+  await registerExpiring(others[0]!.httpAddress);
   await cluster.kill(leader);
   await sleep(LOST_MS);
 
