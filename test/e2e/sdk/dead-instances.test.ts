@@ -4,6 +4,9 @@
  * `node test/tools/drill.mjs sdk/dead-instances` prints the measured times.
  */
 import { spawn } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, type TestContext, test, vi } from 'vitest';
 import { fieldsOf } from '../../../src/catalog/split.js';
@@ -14,11 +17,15 @@ import {
   type Endpoint,
   type Listeners,
   READERS,
+  type Reader,
+  readRendered,
+  templateOf,
   type View,
 } from '../../support/conformance/readers.js';
 import { figure, seconds, until } from '../../support/drill.js';
 import { FLEET, type FleetInstance, type FleetPlan, firstLine } from '../../support/fleet.js';
 import { Program } from '../../support/hosts.js';
+import { Processes } from '../../support/processes.js';
 
 const GRACE_MS = 1_000;
 const TIMEOUT_MS = 4_000;
@@ -63,6 +70,31 @@ afterAll(async () => {
   await client?.close();
   await closeCluster();
 });
+
+/**
+ * Runs `rollcall render` as a process. An atomic write is a dozen consecutive file operations. In
+ * this process each would wait for an event loop that is busy polling the other protocols.
+ */
+function openRenderCommand({ grpc }: Listeners, service: string): View {
+  const directory = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
+  const [template, out] = [join(directory, 'template'), join(directory, 'servers')];
+  writeFileSync(template, templateOf(service));
+  const processes = new Processes();
+  processes.endpoints = [grpc];
+  processes.start('render', `${template}:${out}`);
+  return {
+    read: async () => readRendered(out),
+    async close() {
+      await processes.stopAll();
+      rmSync(directory, { recursive: true });
+    },
+  };
+}
+
+const readers = READERS.map(
+  (reader): Reader =>
+    reader.name === 'template' ? { ...reader, open: openRenderCommand } : reader,
+);
 
 interface Host {
   readonly program: Program;
@@ -112,7 +144,7 @@ class Scenario {
   /** Waits until every protocol serves an instance of the host. */
   async untilServed({ instances }: Host): Promise<void> {
     const isOfHost = (endpoint: Endpoint) => instances.some((one) => isAt(endpoint, one));
-    for (const [i, reader] of READERS.entries()) {
+    for (const [i, reader] of readers.entries()) {
       const view =
         this.#views.get(reader.name) ??
         (await reader.open(members[i % members.length]!, this.#service));

@@ -310,16 +310,23 @@ const zookeeper: Reader = {
   open: ({ zookeeper }, service) => ServiceCache.open(zookeeper, `/services/${service}`),
 };
 
+/** A template that renders the endpoints of a service as JSON, for `readRendered`. */
+export function templateOf(service: string): string {
+  const server =
+    '{"address":"{{address}}","port":{{port}},"weight":{{weight}},"suspect":{{suspect}} },';
+  return `[{{#service ${service}}}${server}{{/service ${service}}}null]`;
+}
+
+export const readRendered = (path: string): readonly Endpoint[] =>
+  JSON.parse(readFileSync(path, 'utf8')).slice(0, -1);
+
 const template: Reader = {
   name: 'template',
   weights: 'listed',
   suspects: 'marked',
   isStream: true,
   open({ grpc }, service) {
-    const server =
-      '{"address":"{{address}}","port":{{port}},"weight":{{weight}},"suspect":{{suspect}} },';
-    const source = `[{{#service ${service}}}${server}{{/service ${service}}}null]`;
-    const parsed = readTemplate(source);
+    const parsed = readTemplate(templateOf(service));
     const directory = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
     const out = join(directory, 'servers');
     const renderings = [{ template: parsed, path: 'template', out }];
@@ -327,7 +334,7 @@ const template: Reader = {
     const [client, abort] = [connect(grpc), new AbortController()];
     const rendering = keepRendered(client, plan, abort.signal);
     return {
-      read: async () => JSON.parse(readFileSync(out, 'utf8')).slice(0, -1),
+      read: async () => readRendered(out),
       async close() {
         abort.abort();
         await rendering;
