@@ -200,7 +200,7 @@ function adviceOf({ departures, current, refusals }: WhyFacts, now: number): str
   // Of two processes with one id each is back until the other comes.
   const isOver = current !== undefined && last.reason !== 'replaced';
   if (isOver && flappingOf(departures, now) === undefined) return undefined;
-  return refusals.length > 0 ? REFUSED_ADVICE : adviseOn(last);
+  return refusals.length > 0 && !leftOnTokenExpiry(last) ? REFUSED_ADVICE : adviseOn(last);
 }
 
 function departure(last: DepartureView, facts: WhyFacts, now: number): string[] {
@@ -208,6 +208,7 @@ function departure(last: DepartureView, facts: WhyFacts, now: number): string[] 
   const advice = adviceOf(facts, now);
   const verb = last.reason === 'replaced' ? 'It was replaced' : 'It left';
   const when = `${describeAgo(last.time, now)}, revision ${last.revision}`;
+  const refusedWhen = leftOnTokenExpiry(last) ? 'Around then' : 'Before that';
   const was = `It was at ${place(last)}, and had joined at revision ${last.createRevision}.`;
   return [
     `${verb} ${when}: ${describeReason(last)}.`,
@@ -216,7 +217,7 @@ function departure(last: DepartureView, facts: WhyFacts, now: number): string[] 
       : [isRelisted(facts) ? RELISTED : comeback(last, current, now)]),
     ...(refusals.length === 0
       ? []
-      : [`Before that, members refused a caller from its address: ${refusals.join('; ')}.`]),
+      : [`${refusedWhen}, members refused a caller from its address: ${refusals.join('; ')}.`]),
     ...(lostTokens.length === 0 ? [] : [describeLostTokens(lostTokens)]),
     ...(advice === undefined ? [] : [`Advice: ${advice}.`]),
   ];
@@ -417,9 +418,8 @@ export async function readWhyFacts(client: Client, name: InstanceName): Promise<
   const departures = all.filter((departure) => departure.id === id);
   const last = departures.at(-1);
   // Whoever is refused cannot say that he leaves.
-  const isUnexplained = last !== undefined && !leftOnTokenExpiry(last);
-  const silent =
-    isUnexplained && ['expired', 'disconnected'].includes(last.reason) ? last : undefined;
+  const isSilent = last !== undefined && ['expired', 'disconnected'].includes(last.reason);
+  const isTokenExpiry = last !== undefined && leftOnTokenExpiry(last);
   return {
     service,
     id,
@@ -428,8 +428,9 @@ export async function readWhyFacts(client: Client, name: InstanceName): Promise<
     override: overrides.find((override) => override.id === id),
     departures,
     crowd: last === undefined ? await readCrowd(client, name) : undefined,
-    lostTokens: silent ? lostTokens(await actsOf(client), silent) : [],
-    refusals: silent ? await findRefusals(client, silent) : [],
+    lostTokens: isSilent && !isTokenExpiry ? lostTokens(await actsOf(client), last) : [],
+    // Any reader of the service sees the departure, so only the refusals name an expired token.
+    refusals: isSilent || isTokenExpiry ? await findRefusals(client, last) : [],
     record: {
       departures: all.length,
       oldestTime: all[0]?.time,
@@ -592,15 +593,14 @@ async function findRefusals(client: Client, departure: DepartureView): Promise<r
  * To the cluster a server that members refuse fell silent, like one whose machine is stuck. They know whom they refused
  * by its address alone, so this is a hint. What was wrong, each once, the latest first. Pure.
  */
-function refusalsOf(
-  members: readonly MemberEvents[],
-  departure: Pick<DepartureView, 'address' | 'time' | 'sessionTimeoutMs'>,
-): string[] {
+function refusalsOf(members: readonly MemberEvents[], departure: DepartureView): string[] {
   const since = beginOf(departure);
+  // Under enforced rules the leader ends the session at the expiry, before the next heartbeat.
+  const until = departure.time + (leftOnTokenExpiry(departure) ? departure.sessionTimeoutMs : 0);
   const problems = members
     .flatMap(({ events }) => events)
     .filter((event) => event.type === 'log' && REFUSALS.has(event.event))
-    .filter(({ time }) => time >= since && time <= departure.time)
+    .filter(({ time }) => time >= since && time <= until)
     .sort((a, b) => b.time - a.time)
     .map((event) => toldIn(event as LogLineEvent))
     .flatMap(({ host, problem }) => (host === departure.address ? [problem] : []));

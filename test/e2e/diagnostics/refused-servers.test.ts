@@ -84,7 +84,7 @@ test(
     const [refusal, ...advice] = why.split('\n');
     expect(refusal).toMatch(/UNAUTHENTICATED.*\bbrief\b/);
     expect(advice.join('\n')).toMatchInlineSnapshot(
-      `"Advice: if that was its server, give it a valid token or certificate: it registers again by itself."`,
+      `"Advice: rotate the token with \`rollcall access token create NAME --replace\`, and give the new one to the server at 127.0.0.1:9; \`rollcall access list\` shows which tokens have expired."`,
     );
   },
   TIMEOUT_MS,

@@ -147,3 +147,23 @@ test('why names the expiry for SDK and TTL registrations, and not for an earlier
   expect(text).toEqual(mentioning('its token expired', '--replace'));
   expect(text).not.toContain('killed');
 });
+
+test('why names the expired token from a request that was rejected after the departure', async () => {
+  await addToken('brief', { ttlMs: 5_000, leftMs: 5_000 });
+  await http.put('/services/web/instances/rest?ttl=8s', AT, bearer('brief'));
+  const departures = () => admin.admin.departures('web');
+  await http.harness.advanceUntil(async () => (await departures()).length === 1);
+  const { time } = (await departures())[0]!;
+  const rejection = (token: string, afterMs: number) => ({
+    type: 'log',
+    event: 'access.login',
+    time: time + afterMs,
+    text: `refused a caller (peer ${AT.address}, problem token ${token} ended)`,
+  });
+  const events = [rejection('brief', 3_000), rejection('unrelated', MINUTE)];
+  vi.spyOn(admin.admin.diagnosis, 'events').mockResolvedValue({ events } as never);
+  const facts = await readWhyFacts(admin, { service: 'web', id: 'rest' });
+  const text = describeWhy(facts, Date.now()).join('\n');
+  expect(text).toEqual(mentioning('its token expired', 'token brief', '--replace'));
+  expect(text).not.toContain('unrelated');
+});
