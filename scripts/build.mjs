@@ -20,7 +20,7 @@ import { buildIsCurrent, listFiles, root, sourcesFingerprint, stampFile } from '
 import { bundlePage } from './ui.mjs';
 
 const BUILT = /(\.d\.ts|\.js)(\.map)?$/;
-const BUNDLED = /^dist\/(command|library|page)\//;
+const BUNDLED = /^dist\/(command|library|ui)\//;
 /** Browsers run it: it is bundled from its sources, and nothing else imports it. */
 const isOfPage = (file) => file.startsWith('src/ui/');
 

@@ -20,13 +20,16 @@ const STARTED = {
 };
 
 /** Nearly every command needs most of them, and none of them loads a package: one file in place of thirty. */
-const CORE = { name: 'core', test: /[\\/]dist[\\/](types|codec|tree|raft|gen|roll)[\\/]/ };
+const CORE = {
+  name: 'core',
+  test: /[\\/]dist[\\/](lib(?![\\/](fs|time)[\\/])|model|admission|codec|state|raft|gen|catalog)[\\/]/,
+};
 
 /** Smaller to load, and to download. Functions keep their names, for whoever reads a trace. */
 const SMALL = { compress: true, mangle: { keepNames: true }, codegen: true };
 
 /** Of members, which tests of applications start: nobody steps through them there. */
-const OF_MEMBERS = /[\\/]dist[\\/](server|doors|api|storage|tree|raft|transport)[\\/]/;
+const OF_MEMBERS = /[\\/]dist[\\/](server|protocols|api|storage|state|raft|transport)[\\/]/;
 
 /** As a part of a program in the older form, which has its names to itself. */
 const SMALL_PART = {

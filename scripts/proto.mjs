@@ -122,7 +122,7 @@ function moduleText(name, objects) {
     `/** Generated from proto/rollcall/v1/${name}.proto by scripts/proto.mjs: do not edit. */`,
   ];
   if (objects.some((object) => object instanceof protobuf.Service)) {
-    head.push("import type { Method } from '../rpc/shapes.js';");
+    head.push("import type { Method } from '../rpc/message-types.js';");
   }
   for (const from of [...imports.keys()].sort()) {
     const names = [...imports.get(from)].sort().join(', ');

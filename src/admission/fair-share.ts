@@ -48,7 +48,7 @@ export function broughtIn(identities: readonly string[]): readonly string[] {
     : identities;
 }
 
-/** How many of something each holder has (`shares.ts`). */
+/** How many of something each holder has (`fair-share.ts`). */
 export class Tally {
   readonly #counts = new Map<string, number>();
 

@@ -1,6 +1,6 @@
 /** Every bound in the system, with the reason for its value. Bytes, counts and milliseconds, as named. */
 
-// ---- What all share (`shares.ts`) ----
+// ---- What all share (`fair-share.ts`) ----
 /** So many times what is free somebody may have: a single one four fifths of all, and of two with as much each four ninths. */
 export const SHARE_OF_FREE_MAX = 4;
 /** Of all places: for operators alone. */

@@ -396,7 +396,7 @@ export class Work {
     return identities.includes(MEMBER_ITSELF) ? undefined : identities;
   }
 
-  /** Records whose permissions the session's nodes depend on (`rights-lost.ts`). */
+  /** Records whose permissions the session's nodes depend on (`revocation.ts`). */
   #noteOwner(): void {
     const { session, userIdentities: identities } = this;
     if (session === undefined || identities === undefined) return;

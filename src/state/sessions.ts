@@ -27,7 +27,7 @@ interface WindowEntry extends StoredOutcome {
 
 export type SessionFields = Omit<SessionRow, 'table' | 'window'>;
 
-/** What has happened that a session keeps instances for nobody (`keepers.ts`). Its position is written: append only. */
+/** What has happened that a session keeps instances for nobody (`placeholder-sessions.ts`). Its position is written: append only. */
 const KEEPINGS = ['restore', 'loss'] as const;
 export type Keeping = (typeof KEEPINGS)[number];
 

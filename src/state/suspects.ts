@@ -3,7 +3,7 @@
  * holds what is needed to put the instance back into the catalog. Whether it is *listed* there is
  * the leader's decision (`server/leader/suspect-monitor.ts`).
  *
- * - After a session timeout, a listed suspect is a node of a placeholder session (`keepers.ts`).
+ * - After a session timeout, a listed suspect is a node of a placeholder session (`placeholder-sessions.ts`).
  *   An unlisted one has no node, like any instance that has left.
  * - After a probe timeout, the node stays with its session. It is UP while listed, otherwise DOWN.
  */

@@ -104,7 +104,7 @@ export interface PathsRequest {
   readonly isShown?: (path: string) => boolean;
 }
 
-/** A session that keeps suspects for nobody (`keepers.ts`). */
+/** A session that keeps suspects for nobody (`placeholder-sessions.ts`). */
 export interface KeeperView {
   readonly session: SessionId;
   readonly epoch: number;

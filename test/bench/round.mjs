@@ -17,9 +17,9 @@ const SECONDS = 4;
 const TRACED_SECONDS = 1;
 /** The first that fits names the stage. */
 const STAGES = [
-  [/^src|^dist\/(.*\/)?(doors|rpc)\//, 'doors'],
+  [/^src|^dist\/(.*\/)?(protocols|rpc)\//, 'doors'],
   [/^dist\/.*\/?(server)\//, 'server'],
-  [/^dist\/.*\/?(raft|tree|codec|types|roll)\//, 'raft, tree, codec'],
+  [/^dist\/.*\/?(raft|state|codec|lib|model|admission|catalog)\//, 'raft, tree, codec'],
   [/^dist\/.*\/?storage\//, 'storage'],
   [/^dist\/.*\/?transport\//, 'transport'],
   [/grpc-js|http2/, 'grpc-js, http2'],

@@ -19,7 +19,8 @@ const isLater = ({ cells }) => cells[STATUS].startsWith('later');
 
 function choose(rows, codes) {
   const unknown = codes.filter((code) => !rows.some((row) => row.code === code));
-  if (unknown.length > 0) throw new Error(`no row ${unknown.join(', ')} in docs/${TABLE}`);
+  if (unknown.length > 0)
+    throw new Error(`no row ${unknown.join(', ')} in docs/internals/${TABLE}`);
   return rows.filter(
     (row) => row.files.length > 0 && (codes.length === 0 || codes.includes(row.code)),
   );

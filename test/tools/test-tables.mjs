@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join, relative, resolve } from 'node:path';
 import { root } from '../../scripts/staleness.mjs';
 
-export const DOCS = join(root, 'docs');
+export const DOCS = join(root, 'docs', 'internals');
 const ROW = /^\| ([A-Z]\d+) \|/;
 const LINK = /\]\(([^)]+)\)/g;
 /** Tests may say which rows they are for: "A8: …", "E7, E8 …". */

@@ -1,6 +1,6 @@
 /**
  * How one view balances, made whole: every number there, nothing left open. Made from the caller's options, the
- * service's settings and the defaults (`discovery/terms.ts`). Types only.
+ * service's settings and the defaults (`discovery/balancing-config.ts`). Types only.
  */
 import type { Split } from '../../model/split.js';
 import type {

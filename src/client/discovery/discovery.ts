@@ -1,6 +1,6 @@
 /**
  * A live view of one service in memory, and picks from it that cost no network. What is known of the
- * service and how far that can be trusted is `known-roll.ts`; here is who is picked from it, and who follows it.
+ * service and how far that can be trusted is `service-cache.ts`; here is who is picked from it, and who follows it.
  */
 import { isRoutable } from '../../catalog/routing.js';
 import { SILENT } from '../../catalog/service-view.js';

@@ -63,7 +63,7 @@ export class Turns {
 /** Event streams and long polls of a member: for each something is kept ready. */
 export class Waiters {
   #count = 0;
-  /** Of each holder (`shares.ts`). */
+  /** Of each holder (`fair-share.ts`). */
   readonly #held = new Tally();
 
   /**

@@ -122,7 +122,7 @@ export const COMMON_OPTIONS: ChannelOptions = {
 
 const CLIENT_OPTIONS: ChannelOptions = {
   ...COMMON_OPTIONS,
-  // Without a retry buffer the write callback tells when a frame really left (see `outlet.ts`).
+  // Without a retry buffer the write callback tells when a frame really left (see `stream-writer.ts`).
   'grpc.enable_retries': 0,
   'grpc.per_rpc_retry_buffer_size': 0,
 };

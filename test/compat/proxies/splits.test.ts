@@ -197,8 +197,11 @@ test('HAProxy keeps a user at his version, until that has no users', async (cont
   const at = (name: string) => join(cluster.folder, name);
   const defaults =
     'defaults\n  mode http\n  timeout connect 1s\n  timeout client 9s\n  timeout server 9s\n';
-  writeFileSync(at('main.cfg'), defaults + settingsIn('render.md').replace('8080', `${front}`));
-  writeFileSync(at('web.mustache'), settingsIn('splits.md'));
+  writeFileSync(
+    at('main.cfg'),
+    defaults + settingsIn('guides/templates.md').replace('8080', `${front}`),
+  );
+  writeFileSync(at('web.mustache'), settingsIn('guides/traffic-splitting.md'));
   await split(50);
   const place = `${at('web.mustache')}:${at('web.cfg')}`;
   expect((await processes.run('render', '--once', place)).code).toBe(0);

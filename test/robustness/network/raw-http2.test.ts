@@ -1,7 +1,7 @@
 /**
  * F14, E16: HTTP/2 that no library would speak. Goal: whatever a connection does, it dies or is answered, alone:
  * the member lives, keeps its memory and serves its other clients. Method: floods of raw frames at the leader of a
- * real cluster under steady writes (test/integration/doors/grpc/hostile waits for the broken ones to be closed); and the other way, a server that does the same to our client.
+ * real cluster under steady writes (test/integration/protocols/grpc/hostile waits for the broken ones to be closed); and the other way, a server that does the same to our client.
  */
 import { readFileSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';

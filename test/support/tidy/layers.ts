@@ -20,7 +20,17 @@ interface Layer {
 
 const GRPC = ['@grpc/grpc-js', '@grpc/proto-loader', 'protobufjs'];
 const SERVER_PARTS = [
-  ...['types', 'codec', 'tree', 'raft', 'time', 'storage', 'transport', 'rpc', 'gen', 'trust'],
+  'model',
+  'admission',
+  'codec',
+  'state',
+  'raft',
+  'lib/time',
+  'storage',
+  'transport',
+  'rpc',
+  'gen',
+  'security',
 ];
 /** What the rooms of a member have in common; they know no room. */
 const SERVER_BASE = [
@@ -30,7 +40,15 @@ const SERVER_BASE = [
   'server/connection-limiter.ts',
   'server/peers.ts',
 ];
-const ROOM = ['types', 'codec', 'tree', 'raft', 'lib/time/timeout.ts', ...SERVER_BASE];
+const ROOM = [
+  'model',
+  'admission',
+  'codec',
+  'state',
+  'raft',
+  'lib/time/timeout.ts',
+  ...SERVER_BASE,
+];
 const SERVICE = [
   'server/service.ts',
   'server/query.ts',
@@ -38,89 +56,123 @@ const SERVICE = [
   'server/protocol.ts',
   'server/metrics/metrics.ts',
 ];
-/** Of each folder in `doors`, whether it has a line below or not. */
+/** Of each folder in `protocols`, whether it has a line below or not. */
 const DOOR = {
   imports: [
     'api',
-    'types',
+    'model',
+    'admission',
     'codec',
-    'roll',
+    'catalog',
     'rpc',
     'gen',
-    'time',
+    'lib/time',
     'protocols/listener.ts',
     'protocols/tls-mux.ts',
     'protocols/request-scheduler.ts',
     'protocols/environment.ts',
     'protocols/slow-clients.ts',
-    'doors/web',
+    'protocols/http-common',
     'security/auth/token-authenticator.ts',
     'security/auth/failure-backoff.ts',
     'security/log-throttle.ts',
   ],
   types: SERVICE,
 };
+const FOUR_LETTER = 'protocols/zookeeper/four-letter';
 const WEB = ['hono', '@hono/node-server', 'node:'];
-const CLIENT = ['types', 'codec', 'roll', 'rpc', 'gen', 'time', 'serving', 'folders', 'trust'];
-const CLI = [...CLIENT, 'client', 'words'];
+const CLIENT = [
+  'model',
+  'codec',
+  'catalog',
+  'rpc',
+  'gen',
+  'lib/time',
+  'lifecycle',
+  'lib/fs',
+  'security',
+];
+const CLI = [...CLIENT, 'client', 'format'];
 
 export const LAYERS: readonly Layer[] = [
-  { folder: 'types', imports: [], isPure: true },
-  { folder: 'codec', imports: ['types'], isPure: true },
-  { folder: 'tree', imports: ['types', 'codec'], isPure: true },
-  { folder: 'roll', imports: ['types', 'codec'], isPure: true },
-  { folder: 'raft', imports: ['types', 'codec'], isPure: true },
-  { folder: 'folders', imports: [], packages: ['node:'] },
-  { folder: 'time', imports: ['types'] },
+  { folder: 'lib', imports: [], isPure: true },
+  { folder: 'lib/time', imports: [] },
+  { folder: 'lib/fs', imports: [], packages: ['node:'] },
+  { folder: 'model', imports: [], isPure: true },
+  { folder: 'admission', imports: ['model'], isPure: true },
+  { folder: 'codec', imports: ['model', 'admission'], isPure: true },
+  { folder: 'state', imports: ['model', 'admission', 'codec'], isPure: true },
+  { folder: 'catalog', imports: ['model', 'codec'], isPure: true },
+  { folder: 'raft', imports: ['model', 'codec'], isPure: true },
   {
     folder: 'storage',
-    imports: ['types', 'codec', 'folders', 'time'],
+    imports: ['model', 'codec', 'lib/fs', 'lib/time'],
     packages: ['level', 'node:'],
   },
   {
     folder: 'backup',
-    imports: ['types', 'codec', 'folders', 'state/stored-digest.ts'],
+    imports: ['model', 'codec', 'lib/fs', 'state/stored-digest.ts'],
     packages: ['node:'],
   },
   { folder: 'gen', imports: [] },
-  { folder: 'rpc', imports: ['types', 'codec', 'gen'], packages: [...GRPC, 'node:'] },
-  { folder: 'trust', imports: ['types', 'codec'], packages: ['node:'] },
-  { folder: 'trust/jwt', imports: ['types', 'codec'], packages: ['jose', 'node:'] },
-  { folder: 'security/tls/uri-identity.ts', imports: ['types'], isPure: true },
-  { folder: 'security/tls/error-messages.ts', imports: ['types'], isPure: true },
+  { folder: 'rpc', imports: ['model', 'codec', 'gen'], packages: [...GRPC, 'node:'] },
+  { folder: 'security', imports: ['model', 'admission', 'codec'], packages: ['node:'] },
+  {
+    folder: 'security/auth/jwt-authenticator.ts',
+    imports: ['model', 'codec'],
+    packages: ['jose', 'node:'],
+  },
+  { folder: 'security/tls/uri-identity.ts', imports: ['model'], isPure: true },
+  { folder: 'security/tls/error-messages.ts', imports: ['model'], isPure: true },
   {
     folder: 'transport',
-    imports: ['types', 'time', 'codec', 'rpc', 'gen', 'trust'],
+    imports: ['model', 'lib/time', 'codec', 'rpc', 'gen', 'security'],
     packages: [...GRPC, 'node:'],
   },
   ...SERVER_BASE.map((folder) => ({ folder, imports: ROOM })),
-  { folder: 'server/disk', imports: ['types', 'storage'], packages: ['node:'] },
+  { folder: 'server/disk', imports: ['model', 'storage'], packages: ['node:'] },
   { folder: 'server/watches', imports: ROOM },
-  { folder: 'server/clients', imports: [...ROOM, 'server/watches', 'roll'] },
-  { folder: 'server/timeline', imports: ROOM },
+  { folder: 'server/clients', imports: [...ROOM, 'server/watches', 'catalog'] },
+  { folder: 'server/events', imports: ROOM },
   {
-    folder: 'server/machine',
+    folder: 'server/diagnostics',
     imports: [
-      ...['types', 'tree', 'storage/file-disk.ts', 'server/service.ts', 'server/protocol.ts'],
-      ...['server/disk', 'server/metrics'],
+      'model',
+      'state',
+      'storage/file-disk.ts',
+      'server/service.ts',
+      'server/protocol.ts',
+      'server/disk',
+      'server/metrics',
     ],
     packages: ['node:'],
   },
   { folder: 'server/writes', imports: [...ROOM, 'server/clients'] },
   { folder: 'server/membership', imports: ROOM },
-  { folder: 'server/leader', imports: [...ROOM, 'roll', 'server/clients', 'server/writes'] },
+  { folder: 'server/leader', imports: [...ROOM, 'catalog', 'server/clients', 'server/writes'] },
   {
     folder: 'server/replica',
     imports: [
-      ...[...ROOM, 'storage', 'transport'],
-      ...['server/watches', 'server/clients', 'server/writes', 'server/timeline'],
+      ...ROOM,
+      'storage',
+      'transport',
+      'server/watches',
+      'server/clients',
+      'server/writes',
+      'server/events',
     ],
   },
   {
-    folder: 'server/recover',
+    folder: 'server/disaster-recovery',
     imports: [
-      ...[...ROOM, 'storage', 'backup', 'transport', 'trust', 'folders'],
-      ...['server/replica', 'server/data-dir.ts'],
+      ...ROOM,
+      'storage',
+      'backup',
+      'transport',
+      'security',
+      'lib/fs',
+      'server/replica',
+      'server/data-dir.ts',
     ],
     packages: ['node:'],
   },
@@ -130,61 +182,73 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     folder: 'server',
-    imports: [...SERVER_PARTS, 'folders'],
+    imports: [...SERVER_PARTS, 'lib/fs'],
     packages: ['prom-client', 'node:'],
   },
-  { folder: 'serving', imports: ['types', 'time'], packages: ['node:'] },
+  { folder: 'lifecycle', imports: ['model', 'lib/time'], packages: ['node:'] },
   {
     folder: 'api',
     imports: [
-      ...['types', 'codec', 'roll', 'gen'],
-      ...['rpc/convert.ts', 'rpc/definitions.ts', 'rpc/failure.ts', 'rpc/message-types.ts'],
+      'admission',
+      'model',
+      'codec',
+      'catalog',
+      'gen',
+      'rpc/convert.ts',
+      'rpc/definitions.ts',
+      'rpc/failure.ts',
+      'rpc/message-types.ts',
     ],
     types: SERVICE,
     packages: ['node:'],
   },
   {
-    folder: 'doors',
-    imports: ['types', 'time', 'rpc/listen.ts', 'trust'],
+    folder: 'protocols',
+    imports: ['model', 'admission', 'lib/time', 'rpc/listen.ts', 'security'],
     types: SERVICE,
     packages: ['node:'],
   },
   {
-    folder: 'doors/grpc',
+    folder: 'protocols/grpc',
     ...DOOR,
     packages: [...GRPC, 'grpc-health-check', 'node:'],
   },
   {
-    folder: 'doors/http',
+    folder: 'protocols/http',
     ...DOOR,
-    imports: [...DOOR.imports, 'words'],
+    imports: [...DOOR.imports, 'format'],
     packages: WEB,
   },
-  { folder: 'doors/web', ...DOOR, packages: WEB },
-  { folder: 'doors/eureka', ...DOOR, packages: ['saxes', 'node:'] },
-  { folder: 'doors/zookeeper/jute', imports: ['types', 'codec'], isPure: true },
-  { folder: 'doors/zookeeper/words', imports: ['types'], isPure: true },
-  { folder: 'doors/dns/wire', imports: ['types'], isPure: true },
-  { folder: 'protocols/dns/names.ts', imports: ['types'], isPure: true },
-  { folder: 'protocols/dns/instances.ts', imports: ['types', 'catalog/routing.ts'], isPure: true },
-  { folder: 'words', imports: ['types'], types: ['client/index.ts'] },
+  { folder: 'protocols/http-common', ...DOOR, packages: WEB },
+  { folder: 'protocols/eureka', ...DOOR, packages: ['saxes', 'node:'] },
+  { folder: 'protocols/zookeeper/jute', imports: ['model', 'codec'], isPure: true },
+  { folder: `${FOUR_LETTER}/stats.ts`, imports: ['model'], isPure: true },
   {
-    folder: 'page',
-    imports: ['types'],
+    folder: `${FOUR_LETTER}/commands.ts`,
+    imports: ['model', `${FOUR_LETTER}/stats.ts`],
+    isPure: true,
+  },
+  { folder: 'protocols/dns/wire', imports: ['model'], isPure: true },
+  { folder: 'protocols/dns/names.ts', imports: ['model'], isPure: true },
+  { folder: 'protocols/dns/instances.ts', imports: ['model', 'catalog/routing.ts'], isPure: true },
+  { folder: 'format', imports: ['model'], types: ['client/index.ts'] },
+  {
+    folder: 'ui',
+    imports: ['model'],
     packages: ['preact', '@preact/signals', 'diff'],
   },
   { folder: 'client', imports: CLIENT, packages: [...GRPC, 'node:'] },
-  { folder: 'client/balancers', imports: ['types'], types: ['client/api'], isPure: true },
+  { folder: 'client/balancers', imports: ['model'], types: ['client/api'], isPure: true },
   {
     folder: 'client/health',
-    imports: ['types', 'client/balancers'],
+    imports: ['model', 'client/balancers'],
     types: ['client/api'],
     isPure: true,
   },
   {
     folder: 'integrations/grpc',
     imports: [
-      'types',
+      'model',
       'catalog/routing.ts',
       'catalog/split.ts',
       'rpc/health-service.ts',
@@ -195,79 +259,96 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     folder: 'integrations/http',
-    imports: ['types', 'catalog/routing.ts'],
+    imports: ['model', 'catalog/routing.ts'],
     types: ['client/index.ts'],
     packages: ['undici', 'node:'],
   },
   {
     folder: 'integrations/servers',
-    imports: ['types', 'time', 'serving', 'rpc/health-service.ts', 'client/core/log.ts'],
+    imports: ['model', 'lib/time', 'lifecycle', 'rpc/health-service.ts', 'client/core/log.ts'],
     types: ['client/index.ts'],
     packages: ['@grpc/grpc-js', '@hono/node-server', 'node:'],
   },
   {
     folder: 'integrations/metrics',
-    imports: ['types'],
+    imports: ['model'],
     types: ['client/index.ts'],
     packages: ['prom-client'],
   },
   {
     folder: 'integrations/opentelemetry',
-    imports: ['types'],
+    imports: ['model'],
     types: ['client/index.ts'],
     packages: ['@opentelemetry/api'],
   },
   {
     folder: 'testing',
-    imports: ['types', 'gen', 'time', 'storage', 'transport', 'server', 'doors', 'client'],
+    imports: ['model', 'gen', 'lib/time', 'storage', 'transport', 'server', 'protocols', 'client'],
     packages: ['node:'],
   },
   {
     folder: 'cli',
     imports: [
-      ...[...CLI, 'protocols/definitions.ts', 'integrations/servers/registration-loop.ts', 'trust'],
+      ...CLI,
+      'protocols/definitions.ts',
+      'integrations/servers/registration-loop.ts',
+      'security',
       'server/diagnostics/system-limit.ts',
     ],
     packages: ['commander', 'diff', 'mustache', 'yaml', 'node:'],
   },
   {
     folder: 'cli/check',
-    imports: ['types', 'rpc', 'serving', 'client', 'words', 'cli'],
+    imports: ['model', 'rpc', 'lifecycle', 'client', 'format', 'cli'],
     packages: ['@grpc/grpc-js', 'node:'],
   },
   {
     folder: 'cli/backup',
-    imports: ['types', 'codec', 'rpc', 'serving', 'backup', 'client', 'words', 'cli'],
+    imports: ['model', 'codec', 'rpc', 'lifecycle', 'backup', 'client', 'format', 'cli'],
     packages: ['@grpc/grpc-js', 'node:'],
   },
   {
     folder: 'cli/import',
-    imports: ['types', 'codec', 'client', 'words', 'cli', 'doors/zookeeper/jute'],
+    imports: ['model', 'codec', 'client', 'format', 'cli', 'protocols/zookeeper/jute'],
     packages: ['commander', 'valibot', 'node:'],
   },
   {
-    folder: 'cli/mirror',
+    folder: 'cli/commands/mirror',
     imports: [
-      ...['types', 'codec', 'roll', 'client', 'words', 'cli'],
-      ...['doors/zookeeper/jute', 'protocols/consul/metadata.ts'],
+      'model',
+      'codec',
+      'catalog',
+      'client',
+      'format',
+      'cli',
+      'protocols/zookeeper/jute',
+      'protocols/consul/metadata.ts',
     ],
-    packages: ['node:'],
+    packages: ['commander', 'node:'],
   },
   {
-    folder: 'cli/cert',
-    imports: ['types', 'trust', 'folders', 'cli'],
-    packages: ['@peculiar/x509', 'reflect-metadata', 'node:'],
+    folder: 'cli/commands/cert',
+    imports: ['model', 'security', 'lib/fs', 'cli'],
+    packages: ['@peculiar/x509', 'commander', 'reflect-metadata', 'node:'],
   },
   {
     folder: 'cli/member',
     imports: [
-      ...['types', 'serving', 'words', 'cli', 'folders', 'doors', 'trust'],
-      ...['server/main.ts', 'server/data-dir.ts', 'server/diagnostics/system-limit.ts', 'backup'],
-      ...[
-        'server/disaster-recovery/recover.ts',
-        'server/disaster-recovery/restore.ts',
-        'codec/instance-address.ts',
-      ],
+      'model',
+      'lifecycle',
+      'format',
+      'cli',
+      'lib/fs',
+      'protocols',
+      'security',
+      'server/main.ts',
+      'server/data-dir.ts',
+      'server/diagnostics/system-limit.ts',
+      'backup',
+
+      'server/disaster-recovery/recover.ts',
+      'server/disaster-recovery/restore.ts',
+      'codec/instance-address.ts',
     ],
     types: ['server/protocol.ts'],
     packages: ['commander', 'pino', 'valibot', 'yaml', 'node:'],
@@ -281,8 +362,8 @@ export function layerOf(path: string): Layer | undefined {
   const layer = LAYER_BY_DEPTH.find(
     ({ folder }) => path === folder || path.startsWith(`${folder}/`),
   );
-  const [door] = /^doors\/[^/]+(?=\/)/.exec(path) ?? [];
-  if (layer?.folder !== 'doors' || door === undefined) return layer;
+  const [door] = /^protocols\/[^/]+(?=\/)/.exec(path) ?? [];
+  if (layer?.folder !== 'protocols' || door === undefined) return layer;
   return { folder: door, ...DOOR, packages: ['node:'] };
 }
 
@@ -297,6 +378,9 @@ export function importProblems(path: string, source: string): string[] {
 function isAllowed(layer: Layer, path: string, { specifier, typeOnly }: Import): boolean {
   if (!specifier.startsWith('.')) return (layer.packages ?? []).some(names(specifier));
   const target = posix.join(posix.dirname(path), specifier).replace(/\.js$/, '.ts');
+  // Every layer may use the pure part of lib/; lib/fs and lib/time need an entry in the table.
+  if (target.startsWith('lib/') && layerOf(target)?.isPure === true) return true;
+  if (layer.folder === 'lib') return false;
   const allowed = [layer.folder, ...layer.imports, ...(typeOnly ? (layer.types ?? []) : [])];
   return allowed.some((place) => target === place || target.startsWith(`${place}/`));
 }
@@ -332,7 +416,7 @@ const SYSTEM_CLOCK = /\b(systemTime|ownTimers|performance|hrtime)\b|\bDate\.now\
 
 /** Protocol adapters take the clock from their `DoorContext`, so that tests can control it. */
 export function clockProblems(path: string, source: string): string[] {
-  if (!/^(doors|api)\//.test(path)) return [];
+  if (!/^(protocols|api)\//.test(path)) return [];
   return codeOnly(source)
     .split('\n')
     .flatMap((line, i) =>

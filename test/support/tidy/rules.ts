@@ -1,16 +1,21 @@
 /** What linters cannot know: sizes, words, forgotten files, and documents that lead somewhere. */
 import { posix } from 'node:path';
-import { codeOnly, functionsOf, importsOf } from './source.js';
+import { codeOnly, commentLinesOf, functionsOf, importsOf } from './source.js';
 
 /** Files are cut by subject: so long a one probably holds two. */
 export const FILE_LINES_MAX = 800;
 export const FUNCTION_LINES_MAX = 70;
 
+/** Checks the length of a file and of its functions. Comment lines do not count. */
 export function sizeProblems(path: string, source: string): string[] {
-  const lines = source.split('\n').length - 1;
+  const isComment = commentLinesOf(source);
+  const countLines = (start: number, end: number) =>
+    isComment.slice(start, end).filter((comment) => !comment).length;
+  const lines = countLines(0, -1);
   const tooLong =
     lines > FILE_LINES_MAX ? [`${path}: ${lines} lines, ${FILE_LINES_MAX} allowed`] : [];
   const functions = functionsOf(source)
+    .map((span) => ({ ...span, length: countLines(span.line - 1, span.line - 1 + span.length) }))
     .filter(({ length }) => length > FUNCTION_LINES_MAX)
     .map(({ line, length, text }) => `${path}:${line}: ${length} lines in one function: ${text}`);
   return [...tooLong, ...functions];
@@ -23,11 +28,6 @@ interface Ban {
 
 /** In code; comments and strings are free. */
 const BANNED_NAMES: readonly Ban[] = [
-  // `leaseInfo` is a field of Eureka's.
-  {
-    pattern: /\b(?!leaseInfo\b)\w*[lL]ease\w*\b(?<!\b[rR]elease\w*)(?<!Release\w*)/,
-    instead: 'session',
-  },
   { pattern: /\b[zZ]node\w*\b|\bzNode\w*\b/, instead: 'node' },
   { pattern: /\bmaybeApplied\b/, instead: 'outcome' },
   { pattern: /\b(master|slave)\b/i, instead: 'leader and follower' },

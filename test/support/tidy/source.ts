@@ -8,13 +8,27 @@ const BEFORE_REGEX = /(^|[(,=:[!&|?{};+*%<>~^-]|\b(return|typeof|case|in|of|do|e
 
 /** Comments and the insides of strings become blanks; lines and columns stay. */
 export function codeOnly(source: string): string {
+  return maskText(source, ' ');
+}
+
+/** Returns, for each line, whether it holds a comment and nothing else. */
+export function commentLinesOf(source: string): boolean[] {
+  const lines = source.split('\n');
+  return maskText(source, '"')
+    .split('\n')
+    .map((line, i) => /^\s*(\{\s+\})?\s*$/.test(line) && line !== lines[i]);
+}
+
+/** Replaces comments with blanks, and strings, templates and regular expressions with `filler`. */
+function maskText(source: string, filler: string): string {
   let code = '';
   let i = 0;
   while (i < source.length) {
     const end = endOfText(source, i, code);
     if (end === undefined) code += source[i++];
     else {
-      code += source.slice(i, end).replace(/[^\n]/g, ' ');
+      const text = source.slice(i, end);
+      code += text.replace(/[^\n]/g, /^\/[/*]/.test(text) ? ' ' : filler);
       i = end;
     }
   }

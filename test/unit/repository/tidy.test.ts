@@ -212,23 +212,29 @@ describe('the checks', () => {
   });
 
   test.each([
-    ['tree/apply.ts', "import { z } from '../raft/node.js';"],
-    ['model/ids.ts', "import { z } from '../codec/run.js';"],
+    ['state/apply.ts', "import { z } from '../raft/node.js';"],
+    ['model/ids.ts', "import { z } from '../codec/instance.js';"],
+    ['lib/backoff.ts', "import { z } from '../model/limits.js';"],
+    ['lib/backoff.ts', "import { z } from './time/system-clock.js';"],
+    ['lib/fs/directories.ts', "import { z } from '../../model/errors.js';"],
+    ['state/apply.ts', "import { z } from '../lib/fs/directories.js';"],
+    ['raft/node.ts', "import { z } from '../lib/time/timeout.js';"],
+    ['model/ids.ts', "import { z } from '../admission/fair-share.js';"],
     ['raft/node.ts', "import fs from 'node:fs';"],
-    ['server/member.ts', "import { z } from '../doors/grpc/server.js';"],
+    ['server/member.ts', "import { z } from '../protocols/grpc/server.js';"],
     ['server/member.ts', "import { z } from '../client/index.js';"],
     ['server/service.ts', "import type { z } from './clients/connection.js';"],
     ['server/watches/watch.ts', "import type { z } from '../clients/connection.js';"],
     ['server/leader/leading.ts', "import type { z } from '../core.js';"],
     ['protocols/http/server.ts', "import { z } from '../grpc/server.js';"],
-    ['doors/without-a-line/server.ts', "import { z } from '../grpc/server.js';"],
+    ['protocols/without-a-line/server.ts', "import { z } from '../grpc/server.js';"],
     ['protocols/http/server.ts', "import { z } from '../../server/metrics/metrics.js';"],
     ['protocols/http/server.ts', "import type { z } from '../../server/core.js';"],
     ['client/index.ts', "import type { z } from '../server/service.js';"],
     ['client/index.ts', "import { Level } from 'level';"],
     ['cli/commands/status.ts', "import { z } from '../../server/main.js';"],
     ['client/balancers/p2c.ts', "import { z } from '../core/session.js';"],
-    ['loose.ts', "import { z } from './types/ids.js';"],
+    ['loose.ts', "import { z } from './model/ids.js';"],
   ])('%s may not: %s', (path, source) => {
     expect(importProblems(path, source)).not.toEqual([]);
   });
@@ -236,6 +242,7 @@ describe('the checks', () => {
   test.each([
     ['protocols/http/server.ts', "import type { z } from '../../server/metrics/metrics.js';"],
     ['protocols/http/server.ts', "import { serve } from '@hono/node-server';"],
+    ['raft/node.ts', "import { z } from '../lib/collections/queue.js';"],
     ['storage/log.ts', "import { open } from 'node:fs/promises';"],
     ['client/balancers/p2c.ts', "import { z } from './balancer.js';"],
   ])('%s may: %s', (path, source) => {
@@ -267,18 +274,21 @@ describe('the checks', () => {
     'Math.random()',
     'process.exit()',
   ])('a pure layer may not hold %s', (source) => {
-    expect(purityProblems('tree/apply.ts', source)).toHaveLength(1);
+    expect(purityProblems('state/apply.ts', source)).toHaveLength(1);
+    expect(purityProblems('lib/collections/queue.ts', source)).toHaveLength(1);
+    expect(purityProblems('lib/time/timeout.ts', source)).toEqual([]);
     expect(purityProblems('server/member.ts', source)).toEqual([]);
-    expect(purityProblems('tree/apply.ts', `// ${source}`)).toEqual([]);
+    expect(purityProblems('state/apply.ts', `// ${source}`)).toEqual([]);
   });
 
-  test.each(["import { systemTime } from '../time/system.js';", 'Date.now()', 'performance.now()'])(
-    'a protocol adapter may not contain %s',
-    (source) => {
-      expect(clockProblems('protocols/environment.ts', source)).toHaveLength(1);
-      expect(clockProblems('server/main.ts', source)).toEqual([]);
-    },
-  );
+  test.each([
+    "import { systemTime } from '../lib/time/system-clock.js';",
+    'Date.now()',
+    'performance.now()',
+  ])('a protocol adapter may not contain %s', (source) => {
+    expect(clockProblems('protocols/environment.ts', source)).toHaveLength(1);
+    expect(clockProblems('server/main.ts', source)).toEqual([]);
+  });
 
   test('functions are measured by their indentation', () => {
     const body = '    work();\n'.repeat(80);
@@ -292,18 +302,28 @@ describe('the checks', () => {
     expect(sizeProblems('a.ts', 'a();\n'.repeat(801))).toHaveLength(1);
   });
 
+  test('size limits ignore comment lines, and count blank lines and text in templates', () => {
+    const wrap = (body: string) => `function f() {\n${body}}\n`;
+    const comments = '  // a\n  /**\n   * b\n   */\n'.repeat(250);
+    expect(sizeProblems('a.ts', wrap(comments + '  a();\n'.repeat(68)))).toEqual([]);
+    expect(sizeProblems('a.ts', wrap(comments + '  a(); // b\n'.repeat(69)))).toHaveLength(1);
+    expect(sizeProblems('a.ts', comments + '\n'.repeat(800))).toEqual([]);
+    expect(sizeProblems('a.ts', '\n'.repeat(801))).toHaveLength(1);
+    expect(sizeProblems('a.ts', `a(\`\n${comments}\`);\n`)).toHaveLength(1);
+  });
+
   test('banned words name their replacement, and part of another word is free', () => {
-    expect(wordProblems('a.ts', 'const leaseId = 1;')[0]).toContain('use session');
-    expect(wordProblems('a.ts', 'release(); const isReleased = 1; // a lease')).toEqual([]);
+    expect(wordProblems('a.ts', 'const znodeId = 1;')[0]).toContain('use node');
+    expect(wordProblems('a.ts', 'const mastery = 1; // a master')).toEqual([]);
     expect(wordProblems('a.ts', '// TODO: later')).toHaveLength(1);
     expect(wordProblems('a.ts', "open('/home/me/data')")).toHaveLength(1);
     expect(wordProblems('src/a.ts', 'console.log(1)')).toHaveLength(1);
   });
 
   test('vague file names and missing headers are found', () => {
-    expect(fileNameProblems('src/tree/utils.ts')).toHaveLength(1);
-    expect(fileNameProblems('src/tree/Apply.ts')).toHaveLength(1);
-    expect(fileNameProblems('src/tree/apply.ts')).toEqual([]);
+    expect(fileNameProblems('src/state/utils.ts')).toHaveLength(1);
+    expect(fileNameProblems('src/state/Apply.ts')).toHaveLength(1);
+    expect(fileNameProblems('src/state/apply.ts')).toEqual([]);
     expect(headerProblems('a.ts', "import 'b';")).toHaveLength(1);
     expect(headerProblems('a.ts', '#!/usr/bin/env node\n/** Owns a. */')).toEqual([]);
   });

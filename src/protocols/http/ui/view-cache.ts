@@ -48,7 +48,7 @@ export interface Wanted {
   readonly name: ViewName;
   readonly query: Query;
   readonly looker: Looker;
-  /** To whom the view is counted (`shares.ts`). */
+  /** To whom the view is counted (`fair-share.ts`). */
   readonly holder: string;
 }
 

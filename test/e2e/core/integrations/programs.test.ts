@@ -47,6 +47,6 @@ test.each([
   expect(await ended).toEqual([0, null]);
   const loaded = output().split('\n');
   expect(loaded.some((url) => url.includes(`/dist/${entry}/index.js`))).toBe(true);
-  const members = /\/dist\/(client|server|cli|raft|storage|transport|tree)\//;
+  const members = /\/dist\/(client|server|cli|raft|storage|transport|state)\//;
   expect(loaded.filter((url) => needless.test(url) || members.test(url))).toEqual([]);
 });

@@ -89,7 +89,7 @@ describe('the package', () => {
 
   test('holds no tests, no sources, no maps to what it does not hold, and is small', () => {
     const allowed =
-      /^(dist\/.*\.(js|d\.ts)|dist\/page\/(index\.html|licenses\.txt|assets\/[\w-]+\.(css|svg))|proto\/.*\.proto|cluster\/render\/\w+\.mustache|README\.md|LICENSE|(dist\/library\/)?package\.json)$/;
+      /^(dist\/.*\.(js|d\.ts)|dist\/ui\/(index\.html|licenses\.txt|assets\/[\w-]+\.(css|svg))|proto\/.*\.proto|cluster\/render\/\w+\.mustache|README\.md|LICENSE|(dist\/library\/)?package\.json)$/;
     expect(paths().filter((path) => !allowed.test(path))).toEqual([]);
     expect(paths().filter((path) => /\.test\./.test(path))).toEqual([]);
     expect(packed.size).toBeLessThan(PACKED_BYTES_MAX);

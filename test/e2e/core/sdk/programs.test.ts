@@ -36,7 +36,7 @@ test('importing the SDK loads nothing of members, command line or metrics', asyn
   expect(loaded.some((url) => url.includes('/dist/client/connect.js'))).toBe(true);
   const packages =
     /\/node_modules\/(level|classic-level|commander|prom-client|@opentelemetry|hono|@hono|pino|valibot)\//;
-  const folders = /\/dist\/(server|doors|cli|raft|storage|transport|tree)\//;
+  const folders = /\/dist\/(server|protocols|cli|raft|storage|transport|state)\//;
   expect(loaded.filter((url) => packages.test(url) || folders.test(url))).toEqual([]);
 });
 
@@ -46,7 +46,7 @@ test('the command line says what it can do without loading members, SDK or gRPC'
   const loaded = output().split('\n');
   expect(loaded.some((url) => url.includes('/dist/cli/program.js'))).toBe(true);
   const needless =
-    /\/node_modules\/(?!commander\/)|\/dist\/(server|doors|raft|storage|transport|tree|client\/core)\//;
+    /\/node_modules\/(?!commander\/)|\/dist\/(server|protocols|raft|storage|transport|state|client\/core)\//;
   expect(loaded.filter((url) => needless.test(url))).toEqual([]);
 });
 
