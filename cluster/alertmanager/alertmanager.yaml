@@ -36,7 +36,7 @@ inhibit_rules:
   - source_matchers: [alertname = RollcallNoQuorum]
     target_matchers: [alertname =~ "Rollcall.+", severity =~ "ticket|info"]
     equal: [cluster]
-  - source_matchers: [alertname = RollcallServiceGone]
+  - source_matchers: [alertname = RollcallServiceDown]
     target_matchers: [alertname =~ "RollcallService(Short|Suspect)"]
     equal: [cluster, service]
 

@@ -9,11 +9,11 @@
 groups:
   - name: rollcall
     rules:
-      - record: rollcall:failures_survived
-        expr: max by (cluster) (rollcall_failures_survived{job="rollcall"})
+      - record: rollcall:failure_tolerance
+        expr: max by (cluster) (rollcall_failure_tolerance{job="rollcall"})
       # Members that have no majority behind them while others have. They still show the roll as it was when they were cut off.
       - record: rollcall:cut_off
-        expr: rollcall_failures_survived{job="rollcall"} < 0 and on (cluster) rollcall:failures_survived >= 0
+        expr: rollcall_failure_tolerance{job="rollcall"} < 0 and on (cluster) rollcall:failure_tolerance >= 0
       - record: rollcall:members_missing
         expr: min by (cluster) (rollcall_members_missing{job="rollcall"} unless rollcall:cut_off)
       # The health that the members evaluated, as the UI and the CLI show it. The service alerts only
@@ -109,7 +109,7 @@ groups:
         labels: { limit: disk speed }
 
       - alert: RollcallNoQuorum
-        expr: rollcall:failures_survived < 0 or max by (cluster) (up{job="rollcall"}) == 0
+        expr: rollcall:failure_tolerance < 0 or max by (cluster) (up{job="rollcall"}) == 0
         for: 30s
         labels: { severity: page }
         annotations:
@@ -122,7 +122,7 @@ groups:
           first_step: "`rollcall status` says which members answer. Start the others, each on its own disk."
           runbook: docs/operations/runbook.md#rollcallnoquorum
 
-      - alert: RollcallServiceGone
+      - alert: RollcallServiceDown
         # After a restore, all instances are suspects for a minute, so that reason must last for two.
         # Members keep 50 departures per service, so they cannot tell whether a larger loss is most of it.
         expr: |
@@ -143,7 +143,7 @@ groups:
           first_step: "`rollcall events --since 15m` shows who left together, and what they share."
           runbook: docs/operations/runbook.md#rollcallservicegone
 
-      - alert: RollcallServiceFails
+      - alert: RollcallServiceHighErrorRate
         expr: max by (cluster, service) (rollcall:service_health{reason="calls_failing"})
         for: 5m
         labels: { severity: page }
@@ -182,11 +182,11 @@ groups:
             Instances timed out, and are still served because the service has no healthy instance, or fewer than its
             `--minimum-healthy`. They are removed after the suspect timeout, five minutes by default.
           hurts_users: "Soon: calls to a suspect fail if it is dead, and it is removed even if it is alive."
-          act_now: "No: suspects that callers can reach still work. RollcallServiceGone pages if most instances are affected."
+          act_now: "No: suspects that callers can reach still work. RollcallServiceDown pages if most instances are affected."
           first_step: "`rollcall events --since 15m` shows what they share."
           runbook: docs/operations/runbook.md#rollcallservicesuspect
 
-      - alert: RollcallServiceShort
+      - alert: RollcallServiceBelowExpected
         expr: max by (cluster, service) (rollcall:service_health{reason=~"below_expected|not_ready"})
         for: 10m
         labels: { severity: ticket }
@@ -200,7 +200,7 @@ groups:
 
       - alert: RollcallNoSpareMember
         # A cluster of one never has a spare: its operator has chosen that.
-        expr: rollcall:failures_survived == 0 and count by (cluster) (up{job="rollcall"}) > 1
+        expr: rollcall:failure_tolerance == 0 and count by (cluster) (up{job="rollcall"}) > 1
         for: 5m
         labels: { severity: ticket }
         annotations:
@@ -213,7 +213,7 @@ groups:
 
       - alert: RollcallMemberMissing
         # While changes stop, or would with the next loss, the alarms above say so.
-        expr: rollcall:members_missing > 0 unless rollcall:failures_survived < 1
+        expr: rollcall:members_missing > 0 unless rollcall:failure_tolerance < 1
         for: 30m
         labels: { severity: ticket }
         annotations:
@@ -248,7 +248,7 @@ groups:
           first_step: "Look up the limit ({{ $labels.limit }}) in the runbook."
           runbook: docs/operations/runbook.md#rollcallnearlimit
 
-      - alert: RollcallStateDiffers
+      - alert: RollcallStateDiverged
         expr: max by (cluster) (increase(rollcall_digest_mismatches_total{job="rollcall"}[15m])) > 0
         labels: { severity: ticket }
         annotations:
@@ -259,7 +259,7 @@ groups:
           first_step: "Look for `the state differs` in the logs of the members: the odd one says it. Test its memory and disk."
           runbook: docs/operations/runbook.md#rollcallstatediffers
 
-      - alert: RollcallCertificateEnds
+      - alert: RollcallCertificateExpiring
         expr: |
           rollcall_certificate_expiry_seconds{job="rollcall"} < 14 * 86400
           or rollcall_certificate_expiry_seconds{job="rollcall"} and rollcall_certificate_refused == 1
@@ -273,7 +273,7 @@ groups:
           first_step: "`rollcall cert member NAME --renew`, then copy the files over the old ones."
           runbook: docs/operations/runbook.md#rollcallcertificateends
 
-      - alert: RollcallTokenExpires
+      - alert: RollcallTokenExpiring
         # Members decide which tokens count: docs/operations/access-control.md, "Tokens that expire".
         expr: max by (cluster) (rollcall_access_tokens_expiring{job="rollcall"}) > 0
         for: 1m
@@ -300,7 +300,7 @@ groups:
           first_step: "Look for `no backup was taken` in the logs: the reason stands beside it."
           runbook: docs/operations/runbook.md#rollcallbackupold
 
-      - alert: RollcallLeaderUnsteady
+      - alert: RollcallFrequentLeaderChanges
         expr: rollcall:elections - (rollcall:members_started or 0 * rollcall:elections) >= 3
         labels: { severity: info }
         annotations:

@@ -11,7 +11,7 @@ tests:
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="healthy", reason="ok"}', values: '1x120' }
       - { series: 'up{job="rollcall", instance="r1"}', values: '1x120' }
       - { series: 'up{job="rollcall", instance="r2"}', values: '1x120' }
-      - { series: 'rollcall_failures_survived{job="rollcall", instance="r1"}', values: '1x120' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r1"}', values: '1x120' }
       - { series: 'rollcall_service_expected_instances{job="rollcall", instance="r1", service="web"}', values: '10x120' }
       - { series: 'rollcall_instances{job="rollcall", instance="r1", service="web", state="UP"}', values: '10x120' }
       - { series: 'rollcall_callers{job="rollcall", instance="r1", state="current"}', values: '40x120' }
@@ -36,8 +36,8 @@ tests:
   - name: RollcallNoQuorum fires when every member sees that writes stand still, and ends with that
     interval: 15s
     input_series:
-      - { series: 'rollcall_failures_survived{job="rollcall", instance="r1"}', values: '1x3 -1x19 1x10' }
-      - { series: 'rollcall_failures_survived{job="rollcall", instance="r2"}', values: '1x3 -1x19 1x10' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r1"}', values: '1x3 -1x19 1x10' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r2"}', values: '1x3 -1x19 1x10' }
     promql_expr_test:
       - &no-quorum
         eval_time: 2m
@@ -56,11 +56,11 @@ tests:
   - name: RollcallNoQuorum leaves a member alone that only it cannot see the majority
     interval: 15s
     input_series:
-      - { series: 'rollcall_failures_survived{job="rollcall", instance="r1"}', values: '1x120' }
-      - { series: 'rollcall_failures_survived{job="rollcall", instance="r2"}', values: '-1x120' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r1"}', values: '1x120' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r2"}', values: '-1x120' }
     promql_expr_test: [*quiet]
 
-  - name: RollcallServiceGone fires when most instances are missing, and keeps firing when the last one goes
+  - name: RollcallServiceDown fires when most instances are missing, and keeps firing when the last one goes
     interval: 15s
     input_series:
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="most_missing"}', values: '_x4 1x15 stale' }
@@ -70,14 +70,14 @@ tests:
       - eval_time: 3m
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
         exp_samples:
-          - { labels: 'ALERTS{alertname="RollcallServiceGone", alertstate="firing", service="web", severity="page"}', value: 1 }
+          - { labels: 'ALERTS{alertname="RollcallServiceDown", alertstate="firing", service="web", severity="page"}', value: 1 }
       - eval_time: 5m15s
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
         exp_samples:
-          - { labels: 'ALERTS{alertname="RollcallServiceGone", alertstate="firing", service="web", severity="page"}', value: 1 }
+          - { labels: 'ALERTS{alertname="RollcallServiceDown", alertstate="firing", service="web", severity="page"}', value: 1 }
       - { eval_time: 13m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
 
-  - name: RollcallServiceGone fires for a service that vanished whole, though nobody said how many there are to be
+  - name: RollcallServiceDown fires for a service that vanished whole, though nobody said how many there are to be
     interval: 15s
     input_series:
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="down", reason="none_up"}', values: '_x21 1x40' }
@@ -87,9 +87,9 @@ tests:
       - eval_time: 7m
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
         exp_samples:
-          - { labels: 'ALERTS{alertname="RollcallServiceGone", alertstate="firing", service="web", severity="page"}', value: 1 }
+          - { labels: 'ALERTS{alertname="RollcallServiceDown", alertstate="firing", service="web", severity="page"}', value: 1 }
 
-  - name: RollcallServiceGone and RollcallServiceSuspect fire while a service has only suspects
+  - name: RollcallServiceDown and RollcallServiceSuspect fire while a service has only suspects
     interval: 15s
     input_series:
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="down", reason="only_suspects"}', values: '_x20 1x20 stale' }
@@ -97,7 +97,7 @@ tests:
       - eval_time: 8m
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
         exp_samples:
-          - { labels: 'ALERTS{alertname="RollcallServiceGone", alertstate="firing", service="web", severity="page"}', value: 1 }
+          - { labels: 'ALERTS{alertname="RollcallServiceDown", alertstate="firing", service="web", severity="page"}', value: 1 }
           - { labels: 'ALERTS{alertname="RollcallServiceSuspect", alertstate="firing", service="web", severity="ticket"}', value: 1 }
       - { eval_time: 13m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
 
@@ -119,7 +119,7 @@ tests:
     promql_expr_test:
       - { eval_time: 2m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
 
-  - name: RollcallServiceGone fires when more are lost than members keep records of, right after a rolling restart, with which members begin to count anew
+  - name: RollcallServiceDown fires when more are lost than members keep records of, right after a rolling restart, with which members begin to count anew
     interval: 15s
     input_series:
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="instances_lost"}', values: '_x85 1x40' }
@@ -132,15 +132,15 @@ tests:
       - eval_time: 23m
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
         exp_samples: &gone
-          - { labels: 'ALERTS{alertname="RollcallServiceGone", alertstate="firing", service="web", severity="page"}', value: 1 }
+          - { labels: 'ALERTS{alertname="RollcallServiceDown", alertstate="firing", service="web", severity="page"}', value: 1 }
 
-  - name: RollcallServiceGone fires though a member that is cut off still shows the service
+  - name: RollcallServiceDown fires though a member that is cut off still shows the service
     interval: 15s
     input_series:
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="most_missing"}', values: '_x25 1x35' }
       - { series: 'rollcall_service_health{job="rollcall", instance="r2", service="web", status="healthy", reason="ok"}', values: '1x60' }
-      - { series: 'rollcall_failures_survived{job="rollcall", instance="r1"}', values: '1x20 0x40' }
-      - { series: 'rollcall_failures_survived{job="rollcall", instance="r2"}', values: '1x20 -1x40' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r1"}', values: '1x20 0x40' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r2"}', values: '1x20 -1x40' }
       - { series: 'rollcall_service_expected_instances{job="rollcall", instance="r1", service="web"}', values: '10x60' }
       - { series: 'rollcall_service_expected_instances{job="rollcall", instance="r2", service="web"}', values: '10x60' }
       - { series: 'rollcall_instances{job="rollcall", instance="r1", service="web", state="UP"}', values: '10x24 2x36' }
@@ -150,10 +150,10 @@ tests:
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
         exp_samples: *gone
 
-  - name: RollcallServiceGone leaves a service alone of which members know only what was, because no majority is left
+  - name: RollcallServiceDown leaves a service alone of which members know only what was, because no majority is left
     interval: 15s
     input_series:
-      - { series: 'rollcall_failures_survived{job="rollcall", instance="r1"}', values: '1x20 -1x40' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r1"}', values: '1x20 -1x40' }
       - { series: 'rollcall_service_expected_instances{job="rollcall", instance="r1", service="web"}', values: '10x60' }
       - { series: 'rollcall_instances{job="rollcall", instance="r1", service="web", state="UP"}', values: '10x60' }
     promql_expr_test:
@@ -182,12 +182,12 @@ tests:
     input_series:
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="healthy", reason="ok"}', values: '1x60' }
       - { series: 'rollcall_service_health{job="rollcall", instance="r2", service="web", status="down", reason="none_up"}', values: '1x60' }
-      - { series: 'rollcall_failures_survived{job="rollcall", instance="r1"}', values: '1x60' }
-      - { series: 'rollcall_failures_survived{job="rollcall", instance="r2"}', values: '-1x60' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r1"}', values: '1x60' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r2"}', values: '-1x60' }
     promql_expr_test:
       - { eval_time: 8m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
 
-  - name: RollcallServiceFails fires once when calls have been failing for five minutes, and resolves afterwards
+  - name: RollcallServiceHighErrorRate fires once when calls have been failing for five minutes, and resolves afterwards
     interval: 15s
     input_series:
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="calls_failing"}', values: '1x60 stale' }
@@ -197,7 +197,7 @@ tests:
       - eval_time: 8m
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
         exp_samples:
-          - { labels: 'ALERTS{alertname="RollcallServiceFails", alertstate="firing", service="web", severity="page"}', value: 1 }
+          - { labels: 'ALERTS{alertname="RollcallServiceHighErrorRate", alertstate="firing", service="web", severity="page"}', value: 1 }
       - { eval_time: 20m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
 
   - name: no alert fires for calls that fail for three minutes, or for instances that start or drain during a deploy
@@ -233,7 +233,7 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="RollcallServiceSlow", alertstate="firing", service="web", severity="page"}', value: 1 }
 
-  - name: RollcallServiceShort fires when one of ten has been missing for ten minutes
+  - name: RollcallServiceBelowExpected fires when one of ten has been missing for ten minutes
     interval: 15s
     input_series:
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="below_expected"}', values: '1x120' }
@@ -244,14 +244,14 @@ tests:
       - eval_time: 11m
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
         exp_samples:
-          - { labels: 'ALERTS{alertname="RollcallServiceShort", alertstate="firing", service="web", severity="ticket"}', value: 1 }
+          - { labels: 'ALERTS{alertname="RollcallServiceBelowExpected", alertstate="firing", service="web", severity="ticket"}', value: 1 }
 
   - name: RollcallNoSpareMember fires when all that are left are needed
     interval: 15s
     input_series:
       - { series: 'up{job="rollcall", instance="r1"}', values: '1x120' }
       - { series: 'up{job="rollcall", instance="r2"}', values: '0x120' }
-      - { series: 'rollcall_failures_survived{job="rollcall", instance="r1"}', values: '0x120' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r1"}', values: '0x120' }
     promql_expr_test:
       - eval_time: 6m
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
@@ -262,14 +262,14 @@ tests:
     interval: 15s
     input_series:
       - { series: 'up{job="rollcall", instance="r1"}', values: '1x120' }
-      - { series: 'rollcall_failures_survived{job="rollcall", instance="r1"}', values: '0x120' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r1"}', values: '0x120' }
     promql_expr_test: [*quiet]
 
   - name: RollcallMemberMissing fires when one of five has been gone for half an hour
     interval: 15s
     input_series:
-      - { series: 'rollcall_failures_survived{job="rollcall", instance="r1"}', values: '1x140' }
-      - { series: 'rollcall_failures_survived{job="rollcall", instance="r2"}', values: '1x140' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r1"}', values: '1x140' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r2"}', values: '1x140' }
       - { series: 'rollcall_members_missing{job="rollcall", instance="r1"}', values: '1x140' }
       - { series: 'rollcall_members_missing{job="rollcall", instance="r2"}', values: '1x140' }
     promql_expr_test:
@@ -282,9 +282,9 @@ tests:
   - name: RollcallMemberMissing leaves members alone that only one cannot reach, or that is cut off itself
     interval: 15s
     input_series:
-      - { series: 'rollcall_failures_survived{job="rollcall", instance="r1"}', values: '2x120' }
-      - { series: 'rollcall_failures_survived{job="rollcall", instance="r2"}', values: '1x120' }
-      - { series: 'rollcall_failures_survived{job="rollcall", instance="r3"}', values: '-1x120' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r1"}', values: '2x120' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r2"}', values: '1x120' }
+      - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r3"}', values: '-1x120' }
       - { series: 'rollcall_members_missing{job="rollcall", instance="r1"}', values: '0x120' }
       - { series: 'rollcall_members_missing{job="rollcall", instance="r2"}', values: '1x120' }
       - { series: 'rollcall_members_missing{job="rollcall", instance="r3"}', values: '4x120' }
@@ -324,7 +324,7 @@ tests:
           - { labels: '{limit="disk space"}', value: 1 }
           - { labels: '{limit="disk speed"}', value: 1 }
 
-  - name: RollcallStateDiffers fires when members compared states and one was another
+  - name: RollcallStateDiverged fires when members compared states and one was another
     interval: 15s
     input_series:
       - { series: 'rollcall_digest_mismatches_total{job="rollcall", instance="r1"}', values: '0x20 1x100' }
@@ -333,9 +333,9 @@ tests:
       - eval_time: 7m
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
         exp_samples:
-          - { labels: 'ALERTS{alertname="RollcallStateDiffers", alertstate="firing", severity="ticket"}', value: 1 }
+          - { labels: 'ALERTS{alertname="RollcallStateDiverged", alertstate="firing", severity="ticket"}', value: 1 }
 
-  - name: RollcallCertificateEnds fires two weeks ahead, and when newer files cannot be used
+  - name: RollcallCertificateExpiring fires two weeks ahead, and when newer files cannot be used
     interval: 15s
     input_series:
       - { series: 'rollcall_certificate_expiry_seconds{job="rollcall", instance="r1"}', values: '1200000x120' }
@@ -348,10 +348,10 @@ tests:
       - eval_time: 3m
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
         exp_samples:
-          - { labels: 'ALERTS{alertname="RollcallCertificateEnds", alertstate="firing", instance="r1", job="rollcall", severity="ticket"}', value: 1 }
-          - { labels: 'ALERTS{alertname="RollcallCertificateEnds", alertstate="firing", instance="r2", job="rollcall", severity="ticket"}', value: 1 }
+          - { labels: 'ALERTS{alertname="RollcallCertificateExpiring", alertstate="firing", instance="r1", job="rollcall", severity="ticket"}', value: 1 }
+          - { labels: 'ALERTS{alertname="RollcallCertificateExpiring", alertstate="firing", instance="r2", job="rollcall", severity="ticket"}', value: 1 }
 
-  - name: RollcallTokenExpires fires once for a cluster, and resolves when the tokens are rotated
+  - name: RollcallTokenExpiring fires once for a cluster, and resolves when the tokens are rotated
     interval: 15s
     input_series:
       - { series: 'rollcall_access_tokens_expiring{job="rollcall", cluster="a", instance="r1"}', values: '2x20 0x20' }
@@ -361,9 +361,9 @@ tests:
       - eval_time: 3m
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
         exp_samples:
-          - { labels: 'ALERTS{alertname="RollcallTokenExpires", alertstate="firing", cluster="a", severity="ticket"}', value: 1 }
+          - { labels: 'ALERTS{alertname="RollcallTokenExpiring", alertstate="firing", cluster="a", severity="ticket"}', value: 1 }
       - eval_time: 7m
-        expr: ALERTS{alertname="RollcallTokenExpires"}
+        expr: ALERTS{alertname="RollcallTokenExpiring"}
         exp_samples: []
 
   - name: RollcallBackupOld fires when the newest backup of all members is too old
@@ -380,7 +380,7 @@ tests:
           - { labels: 'ALERTS{alertname="RollcallBackupOld", alertstate="firing", severity="ticket"}', value: 1 }
       - *quiet
 
-  - name: RollcallLeaderUnsteady fires after three elections in a quarter of an hour
+  - name: RollcallFrequentLeaderChanges fires after three elections in a quarter of an hour
     interval: 15s
     input_series:
       - { series: 'rollcall_raft_term{job="rollcall", instance="r1"}', values: '7x10 8x10 9x10 10x10 10x100' }
@@ -389,10 +389,10 @@ tests:
       - eval_time: 9m
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
         exp_samples:
-          - { labels: 'ALERTS{alertname="RollcallLeaderUnsteady", alertstate="firing", severity="info"}', value: 1 }
+          - { labels: 'ALERTS{alertname="RollcallFrequentLeaderChanges", alertstate="firing", severity="info"}', value: 1 }
       - *quiet
 
-  - name: RollcallLeaderUnsteady leaves a rolling restart alone, at the same addresses and at new ones
+  - name: RollcallFrequentLeaderChanges leaves a rolling restart alone, at the same addresses and at new ones
     interval: 15s
     input_series:
       - { series: 'rollcall_raft_term{job="rollcall", instance="r1"}', values: '7x80 8 9 10 11x100' }

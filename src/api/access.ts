@@ -31,14 +31,15 @@ export const ACCESS: OperationsOf<wire.Services['Access']> = {
   ),
   SetRule: {
     ask: (message, frame) => {
-      const { acceptLosses: losses, acceptStrangersAsMembers: strangersAsMembers } = message;
+      const { allowDeregistrations: losses, allowUnauthenticatedPeers: strangersAsMembers } =
+        message;
       return ruleChange(setRuleBody(message), { losses, strangersAsMembers }, frame);
     },
     answer: done,
   },
   RemoveRule: {
     ask: (message, frame) => {
-      const accepts = { losses: message.acceptLosses, strangersAsMembers: false };
+      const accepts = { losses: message.allowDeregistrations, strangersAsMembers: false };
       return ruleChange(removeRuleBody(message), accepts, frame);
     },
     answer: done,
@@ -90,7 +91,7 @@ function setRuleBody({
 }
 
 function removeRuleBody(
-  message: Omit<wire.RemoveRuleRequest, 'acceptLosses'>,
+  message: Omit<wire.RemoveRuleRequest, 'allowDeregistrations'>,
 ): RemoveRule | RollcallError {
   const what = RULE_KINDS.find((kind) => kind === message.kind);
   if (what === undefined) return unknownKind(message.kind);
@@ -100,7 +101,7 @@ function removeRuleBody(
 function ruleFrom(message: wire.AccessRule | undefined): Rule | RollcallError {
   const kind = RULE_KINDS.find((known) => known === message?.kind);
   if (message === undefined || kind === undefined) return unknownKind(message?.kind ?? '');
-  const { grants, roles, hash, endsAt, ttlMs, issuer, audience, keys } = message;
+  const { grants, roles, hash, expiresAt, ttlMs, issuer, audience, keys } = message;
   switch (kind) {
     case 'mode': {
       const mode = ACCESS_MODES.find((known) => known === message.mode);
@@ -115,20 +116,20 @@ function ruleFrom(message: wire.AccessRule | undefined): Rule | RollcallError {
     case 'issuer':
       return { kind, issuer, audience, keys };
     case 'token':
-      return { kind, roles, hash, endsAt, ...(ttlMs > 0 && { ttlMs }), ...formerOf(message) };
+      return { kind, roles, hash, expiresAt, ...(ttlMs > 0 && { ttlMs }), ...formerOf(message) };
     default:
       return unreachable(kind);
   }
 }
 
-function formerOf({ formerEndsAt }: wire.AccessRule): Pick<TokenRule, 'former'> {
-  return formerEndsAt === 0 ? {} : { former: { hash: '', endsAt: formerEndsAt } };
+function formerOf({ previousExpiresAt }: wire.AccessRule): Pick<TokenRule, 'former'> {
+  return previousExpiresAt === 0 ? {} : { former: { hash: '', expiresAt: previousExpiresAt } };
 }
 
 function ruleMessage({ name, rule }: NamedRule): Outgoing<wire.AccessRule> {
   if (rule.kind !== 'token') return { name, ...rule };
   const { former, resetRevision: _, ...token } = rule;
-  return { name, ...token, formerEndsAt: former?.endsAt ?? 0 };
+  return { name, ...token, previousExpiresAt: former?.expiresAt ?? 0 };
 }
 
 function unknownKind(kind: string): RollcallError {

@@ -70,11 +70,11 @@ export function withMissing<C extends { readonly up: number }>(counts: C, expect
 export const OF_REGISTRATION = { register, updateInstance };
 
 const NOT_STATIC =
-  'this call registers only static instances: for others use Hold, or the stream of a session';
+  'this call registers only static instances: for others use RegisterStream, or the stream of a session';
 
 export const CATALOG: OperationsOf<
   wire.Services['Catalog'],
-  'Subscribe' | 'Hold' | 'SetState' | 'Keep' | 'Leave'
+  'Subscribe' | 'RegisterStream' | 'SetState' | 'RegisterTtl' | 'DeregisterTtl'
 > = {
   /** Outside of sessions. */
   Register: {
@@ -161,7 +161,7 @@ export const CATALOG: OperationsOf<
       return invalid(`action must be drain or deregister, not "${action}"`);
     return { kind: 'setOverride', service, id, action, who, reason, until };
   }, done),
-  LiftOverride: change(({ service, id, who, reason }) => {
+  DeleteOverride: change(({ service, id, who, reason }) => {
     return { kind: 'setOverride', service, id, action: 'lift', who, reason, until: 0 };
   }, done),
   Suspects: read(

@@ -14,7 +14,7 @@ export const CHARACTER_BYTES = 3;
 /** Answered by one member alone, with what it knows. */
 type OfMember =
   | ('Status' | 'Members' | 'Events' | 'Callers' | 'Calls' | 'SlowRequests' | 'LargestNodes')
-  | ('Examine' | 'AskMember' | 'ChangeMember' | 'Backup');
+  | ('Diagnose' | 'ForwardToMember' | 'ChangeMember' | 'Backup');
 
 export const CLUSTER: OperationsOf<wire.Services['Cluster'], OfMember> = {
   Audit: read(

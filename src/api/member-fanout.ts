@@ -39,12 +39,12 @@ export async function askOthers<Asked extends Name>(
   const answers = await Promise.all(
     members.map(async ({ status: { name: member } }) => {
       const asked = { member, method: name, request: encoded };
-      const question = codec('AskMemberRequest').encode(asked);
+      const question = codec('ForwardToMemberRequest').encode(asked);
       const { identities } = party;
       try {
         const passed = { question, ...asPassed(party) };
         const answer = await service.questions.ask(member, passed, { identities, timeoutMs });
-        const { response, problem } = codec('AskMemberResponse').decode(answer);
+        const { response, problem } = codec('ForwardToMemberResponse').decode(answer);
         if (problem !== undefined) throw errorFrom(problem);
         return [method.responseDeserialize(Buffer.from(response!))];
       } catch {

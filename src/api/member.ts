@@ -5,8 +5,8 @@
 
 import type * as wire from '../gen/index.js';
 import type { Verb } from '../model/access.js';
-import type { ClusterEvent, CrowdEvent } from '../model/cluster-events.js';
-import type { Examination } from '../model/diagnostics.js';
+import type { BulkChangeEvent, ClusterEvent } from '../model/cluster-events.js';
+import type { MemberDiagnostics } from '../model/diagnostics.js';
 import { invalid, RollcallError } from '../model/errors.js';
 import {
   LARGEST_NODES_MAX,
@@ -87,7 +87,7 @@ type Questions<Methods> = {
 };
 
 export const MEMBER: Questions<
-  Omit<wire.Services['Cluster'], keyof typeof CLUSTER | 'AskMember' | 'Backup'>
+  Omit<wire.Services['Cluster'], keyof typeof CLUSTER | 'ForwardToMember' | 'Backup'>
 > = {
   Status: { needs: 'anyRole', answer: statusFor },
   Members: {
@@ -127,7 +127,7 @@ export const MEMBER: Questions<
         examiner.largestNodes(Math.min(count || LARGEST_NODES, LARGEST_NODES_MAX)),
       ),
   },
-  Examine: {
+  Diagnose: {
     needs: 'operate',
     answer: (_, member) =>
       examining(member, async (examiner) => examinationMessage(await examiner.examine())),
@@ -173,10 +173,10 @@ function statusFor(
     uptimeMs: Math.round(status.uptimeMs),
     confirmationAgeMs: wholeMs(status.confirmationAgeMs),
     diskFreeBytes: status.diskFreeBytes ?? 0,
-    certificateEndsAt: tls?.source.current.endsAt ?? 0,
+    certificateExpiresAt: tls?.source.current.expiresAt ?? 0,
     expiringTokens: tokens
       .slice(0, EXPIRING_TOKENS_MAX)
-      .map(({ identity, endsAt }) => ({ name: identity.slice('token:'.length), endsAt })),
+      .map(({ identity, expiresAt }) => ({ name: identity.slice('token:'.length), expiresAt })),
     expiringTokenCount: tokens.length,
     corrupt: status.isCorrupt,
     clusterVersion: service.clusterVersion,
@@ -188,7 +188,7 @@ function statusFor(
   };
 }
 
-function examinationMessage(found: Examination): Outgoing<wire.ExamineResponse> {
+function examinationMessage(found: MemberDiagnostics): Outgoing<wire.DiagnoseResponse> {
   const { files, memory, load, disk, ways, ...texts } = found;
   return {
     ...texts,
@@ -202,11 +202,11 @@ function examinationMessage(found: Examination): Outgoing<wire.ExamineResponse> 
     swappedBytes: memory.swappedBytes,
     loadAverage: load.average,
     processors: load.processors,
-    heldUpMs: load.heldUpMs,
+    eventLoopLagMs: load.eventLoopLagMs,
     diskFreeBytes: disk.freeBytes,
     diskBytes: disk.totalBytes,
     writesMs: disk.writesMs,
-    writesProblem: disk.problem,
+    writeError: disk.problem,
     ways,
   };
 }
@@ -255,14 +255,14 @@ function eventMessage(
     return { time, log: { level, event: name, text } };
   }
   if (event.type !== 'leader') return { time, crowd: crowdMessage(event, nameOf) };
-  const { term, leader, withoutMs } = event;
-  return { time, leader: { term, leader, withoutMs } };
+  const { term, leader, leaderlessMs } = event;
+  return { time, leader: { term, leader, leaderlessMs } };
 }
 
 function crowdMessage(
-  { type: movement, shares, isPartial: partial, ...same }: CrowdEvent,
+  { type: movement, shares, isPartial: partial, ...same }: BulkChangeEvent,
   nameOf: (member: string) => string,
-): Outgoing<wire.CrowdEvent> {
+): Outgoing<wire.BulkChangeEvent> {
   const { until, revision, count, names, sample } = same;
   const named = shares.map((share) => {
     return share.trait === 'member' ? { ...share, value: nameOf(share.value) } : share;

@@ -9,7 +9,7 @@ import { chosenIds, idAfter } from '../catalog/spec.js';
 import { decodeInstance, instanceAt, instancePath } from '../codec/instance.js';
 import { DECISIONS } from '../codec/leave-reason.js';
 import type * as wire from '../gen/index.js';
-import { HoldState } from '../gen/index.js';
+import { RegistrationStatus } from '../gen/index.js';
 import { delayMs, registrationBackoff } from '../lib/backoff.js';
 import type { Cancel, Time } from '../lib/environment.js';
 import type { CommandBody } from '../model/command.js';
@@ -40,7 +40,7 @@ interface HoldContext extends CallContext {
 }
 
 export interface HoldTeller {
-  tell(message: Outgoing<wire.HoldResponse>): void;
+  tell(message: Outgoing<wire.RegisterStreamResponse>): void;
   /** The last word. */
   fail(error: RollcallError): void;
   unsentBytes(): number;
@@ -78,7 +78,7 @@ export class Holds {
 
   /** `address`: that the client calls from. Says why not, before anything is opened, of what can never be registered. */
   begin(
-    message: wire.HoldRequest,
+    message: wire.RegisterStreamRequest,
     { party, address }: { readonly party: Party; readonly address: string },
     teller: HoldTeller,
   ): Hold | RollcallError {
@@ -105,7 +105,7 @@ export class Holds {
     if (state === undefined) return changed(invalid(`unknown state ${number}`));
     const hold = this.#held.get(keyOf(party, { service, id }));
     if (hold !== undefined) return hold.change({ state }, changed);
-    const text = `this member holds no ${service}/${id} for this caller: ask over the channel of its Hold`;
+    const text = `this member holds no ${service}/${id} for this caller: ask over the channel of its RegisterStream`;
     changed(new RollcallError('NO_NODE', text));
   }
 }
@@ -173,10 +173,10 @@ export class Hold {
       show: (instance, revision) => {
         this.#failures = 0;
         this.#know(instance);
-        this.#show(instance, revision, HoldState.HELD);
+        this.#show(instance, revision, RegistrationStatus.HELD);
       },
       replaced: (instance, revision) => {
-        this.#show(instance, revision, HoldState.REPLACED);
+        this.#show(instance, revision, RegistrationStatus.REPLACED);
         this.#teller.fail(new RollcallError('REPLACED', 'another registration took the id'));
       },
       lost: () => this.#beginAgain(),

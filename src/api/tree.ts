@@ -1,7 +1,7 @@
 /** The operations on nodes: their data, children, access lists and quotas. */
 import type * as wire from '../gen/index.js';
 import { unreachable } from '../lib/assert.js';
-import type { PastValue } from '../model/audit-records.js';
+import type { NodeVersion } from '../model/audit-records.js';
 import {
   ANY_VERSION,
   type CommandBody,
@@ -76,7 +76,7 @@ export const TREE: OperationsOf<wire.Services['Tree'], 'Watch'> = {
     ({ path }) => pathError(path) ?? { type: 'history', path },
     ({ values }) => ({ values: values.map(pastValueMessage) }),
   ),
-  Forget: change(
+  PurgeHistory: change(
     ({ path, value, who, reason }) => {
       return { kind: 'forget', path, value: asRevision(value), who, why: reason };
     },
@@ -211,7 +211,7 @@ function resultMessage(result: TransactResult, revision: Revision): Outgoing<wir
   }
 }
 
-function pastValueMessage({ why, end, ...value }: PastValue): Outgoing<wire.PastValue> {
+function pastValueMessage({ why, end, ...value }: NodeVersion): Outgoing<wire.NodeVersion> {
   if (end === undefined) return { ...value, reason: why };
   const { isDeleted, why: reason, ...rest } = end;
   return { ...value, reason: why, end: { ...rest, reason, deleted: isDeleted } };

@@ -36,7 +36,7 @@ export interface Kept {
   readonly instance: Instance;
   readonly revision: Revision;
   /** When to say it again. */
-  readonly againMs: number;
+  readonly renewAfterMs: number;
   /** When it drains: after so long all of its callers have heard of it. */
   readonly drainWaitMs: number;
 }
@@ -88,14 +88,14 @@ export class KeptRegistrations {
   }
 
   /** Registers, or says that the server lives. Rejects with a RollcallError. */
-  async keep(message: wire.KeepRequest, caller: KeptCaller): Promise<Kept> {
+  async keep(message: wire.RegisterTtlRequest, caller: KeptCaller): Promise<Kept> {
     const terms = this.#termsOf(message, caller);
     const told = await this.#once(terms, () => untilUncrossed(() => this.#keep(terms, caller)));
     const isDraining = terms.spec.state === 'DRAINING';
     const { readers } = this.#context.service;
     return {
       ...told,
-      againMs: Math.floor(terms.ttlMs / CALLS_PER_TTL),
+      renewAfterMs: Math.floor(terms.ttlMs / CALLS_PER_TTL),
       drainWaitMs: isDraining ? readers.waitMs(terms.spec.service) : 0,
     };
   }
@@ -202,7 +202,7 @@ export class KeptRegistrations {
     }
   }
 
-  #termsOf(message: wire.KeepRequest, caller: KeptCaller): Terms {
+  #termsOf(message: wire.RegisterTtlRequest, caller: KeptCaller): Terms {
     const { ports, service } = this.#context;
     const address = placeOf(caller.address, service);
     const { ownTag } = caller;

@@ -118,7 +118,7 @@ export class BackupSchedule {
     for (const { file } of inOrder(found, Date.now()).slice(0, Math.max(0, count)))
       await rm(join(dir, file)).catch((error) => {
         logger.warn(
-          { event: 'backup.kept', dir, error: String(error) },
+          { event: 'backup.prune_failed', dir, error: String(error) },
           'an old backup cannot be removed, and stays',
         );
       });

@@ -4,7 +4,7 @@
  */
 import { LEAVE_REASONS } from '../codec/leave-reason.js';
 import type { Cause, EventType } from '../model/event.js';
-import type { Instance, InstanceFilter, RollLeaveReason } from '../model/instance.js';
+import type { Instance, InstanceFilter, InstanceLeaveReason } from '../model/instance.js';
 import { passes } from './filter.js';
 
 export type RollChange = {
@@ -12,7 +12,7 @@ export type RollChange = {
   readonly instance: Instance;
 } & (
   | { readonly type: 'join' | 'change' }
-  | { readonly type: 'leave'; readonly reason: RollLeaveReason }
+  | { readonly type: 'leave'; readonly reason: InstanceLeaveReason }
 );
 
 export interface NodeChange {
@@ -37,7 +37,7 @@ export function changeOf(
   return { type: 'leave', instance: now ?? before, revision, reason: reasonOf(change) };
 }
 
-function reasonOf({ type, cause, now }: NodeChange): RollLeaveReason {
+function reasonOf({ type, cause, now }: NodeChange): InstanceLeaveReason {
   if (type === 'deleted') return LEAVE_REASONS[cause];
   return now === undefined ? 'deregistered' : 'filtered';
 }

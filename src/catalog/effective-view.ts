@@ -8,7 +8,7 @@
  * each side's share is within SHARE_TOLERANCE of its share there.
  */
 import { madeOnce } from '../lib/collections/group-by.js';
-import type { Instance, InstanceFilter, RollLeaveReason } from '../model/instance.js';
+import type { Instance, InstanceFilter, InstanceLeaveReason } from '../model/instance.js';
 import { byCreation } from '../model/node.js';
 import type { Split } from '../model/split.js';
 import type { RollSet } from './catalog-reader.js';
@@ -210,7 +210,7 @@ export function changesBetween(
   const known = changesTo(to).get(from);
   if (known !== undefined) return known;
   const revision = to.changed;
-  const reasons = new Map<string, RollLeaveReason>();
+  const reasons = new Map<string, InstanceLeaveReason>();
   for (const change of missed.toReversed())
     if (change.type === 'leave') reasons.set(change.instance.id, change.reason);
   const changes: RollChange[] = [];

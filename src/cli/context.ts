@@ -88,8 +88,8 @@ export async function diagnose(command: Command, client: Client, error: unknown)
   // Probes would speak without TLS; the client has tried it, and knows what is wrong.
   if (error.code === 'UNAVAILABLE' && findTls() !== undefined) {
     const found = await byAllMembers(client, error);
-    const { remedy, exitCode } = adviceOn(error);
-    return found === error ? new Exit(exitCode, error.message, remedy) : found;
+    const { hint, exitCode } = adviceOn(error);
+    return found === error ? new Exit(exitCode, error.message, hint) : found;
   }
   if (UNANSWERED.has(error.code) && client.state !== 'READY') {
     const { nobodyAnswers } = await import('./hints/connection-failure.js');

@@ -64,8 +64,8 @@ export function useContext(name: string, isKept: (variable: string) => boolean):
 
 function noContext(name: string, contexts: Contexts): Exit {
   const near = describeNear(nearNames(name, Object.keys(contexts)));
-  const remedy = 'list them with `rollcall context list`, or add one with `rollcall context add`';
-  return new Failure(`there is no context ${name}${near}`, remedy);
+  const hint = 'list them with `rollcall context list`, or add one with `rollcall context add`';
+  return new Failure(`there is no context ${name}${near}`, hint);
 }
 
 /** Of what is secret only that it is there. */

@@ -32,38 +32,38 @@ export const EXIT = {
 export class Exit extends Error {
   override readonly name = 'Exit';
   readonly code: number;
-  readonly remedy: string;
+  readonly hint: string;
   /** What ended the program that ran in our place: it ends us, too. */
   readonly signal: NodeJS.Signals | undefined;
 
-  constructor(code: number, message = '', remedy = '', signal?: NodeJS.Signals) {
+  constructor(code: number, message = '', hint = '', signal?: NodeJS.Signals) {
     super(message);
     this.code = code;
-    this.remedy = remedy;
+    this.hint = hint;
     this.signal = signal;
   }
 }
 
 export class Failure extends Exit {
-  constructor(message: string, remedy?: string) {
-    super(EXIT.failure, message, remedy);
+  constructor(message: string, hint?: string) {
+    super(EXIT.failure, message, hint);
   }
 }
 
 /** The command line itself is wrong. */
 export class UsageError extends Error {
   override readonly name = 'UsageError';
-  readonly remedy: string;
+  readonly hint: string;
 
-  constructor(message: string, remedy: string) {
+  constructor(message: string, hint: string) {
     super(message);
-    this.remedy = remedy;
+    this.hint = hint;
   }
 }
 
 interface Advice {
   /** Empty: there is no advice besides the message. */
-  readonly remedy: string;
+  readonly hint: string;
   readonly exitCode: number;
 }
 
@@ -116,7 +116,7 @@ const REMEDIES: Readonly<Record<ErrorCode, string>> = {
   WRONG_MEMBER: 'give each member a data directory of its own with --data',
   REMOVED: 'empty its data directory and start it with --join',
   QUORUM_AT_RISK: 'first bring back the members that do not answer: `rollcall status` names them',
-  NEEDS_CONSENT: 'first correct what it names, or add the flag that accepts it',
+  CONFIRMATION_REQUIRED: 'first correct what it names, or add the flag that accepts it',
   NO_INSTANCE: 'see `rollcall instances SERVICE`, or wait for one with `rollcall wait SERVICE`',
   DEREGISTERED: 'see who removed it, and why, with `rollcall why SERVICE/ID`',
   UNIMPLEMENTED: 'the member runs an older version: upgrade it',
@@ -137,10 +137,10 @@ const EXIT_CODES: Readonly<Partial<Record<ErrorCode, number>>> = {
 /** `where`: the endpoints that were asked, for the one message that needs them. */
 export function describeFailure(error: unknown, where: string): Advice & Pick<Error, 'message'> {
   if (error instanceof Exit) {
-    return { message: error.message, remedy: error.remedy, exitCode: error.code };
+    return { message: error.message, hint: error.hint, exitCode: error.code };
   }
   if (error instanceof UsageError) {
-    return { message: error.message, remedy: error.remedy, exitCode: EXIT.usage };
+    return { message: error.message, hint: error.hint, exitCode: EXIT.usage };
   }
   if (isRollcallError(error)) {
     const advice = adviceOn(error);
@@ -154,19 +154,19 @@ export function describeFailure(error: unknown, where: string): Advice & Pick<Er
   const cause = systemErrorIn(error);
   if (cause !== undefined) {
     const { message, code = '' } = cause;
-    const remedy = causeOf(code, message)?.remedy ?? '';
-    return { message: message || code, remedy, exitCode: EXIT.failure };
+    const hint = causeOf(code, message)?.hint ?? '';
+    return { message: message || code, hint, exitCode: EXIT.failure };
   }
   const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
-  return { message: text, remedy: REPORT, exitCode: EXIT.failure };
+  return { message: text, hint: REPORT, exitCode: EXIT.failure };
 }
 
 /** What helps, and with which code a command ends for it. */
 export function adviceOn({ code, reason, message }: RollcallError): Advice {
   const cause = causeOf(code, message, reason);
   // A code from a newer member has no row here.
-  const remedy = cause?.remedy ?? REMEDIES[code] ?? REMEDIES.INTERNAL;
-  return { remedy, exitCode: cause?.isUsage ? EXIT.usage : (EXIT_CODES[code] ?? EXIT.failure) };
+  const hint = cause?.hint ?? REMEDIES[code] ?? REMEDIES.INTERNAL;
+  return { hint, exitCode: cause?.isUsage ? EXIT.usage : (EXIT_CODES[code] ?? EXIT.failure) };
 }
 
 /** What the operating system said, however deep it lies; undefined: it had no part in it. */
@@ -200,7 +200,7 @@ interface Cause {
   readonly says?: RegExp;
   /** Applies only where a command selects it with `withRemedy`. */
   readonly isContextual?: true;
-  readonly remedy: string;
+  readonly hint: string;
   /** The command line is to be changed. */
   readonly isUsage?: true;
 }
@@ -210,98 +210,90 @@ export const CAUSES = {
   unknownRule: {
     code: 'NO_NODE',
     isContextual: true,
-    remedy: 'see who and what there is with `rollcall access list`',
+    hint: 'see who and what there is with `rollcall access list`',
   },
   unknownNamespace: {
     code: 'NO_NODE',
     isContextual: true,
-    remedy: 'see which there are with `rollcall namespace list`',
+    hint: 'see which there are with `rollcall namespace list`',
   },
   existingNamespace: {
     code: 'NODE_EXISTS',
     isContextual: true,
-    remedy: 'use it with --namespace, or choose another name',
+    hint: 'use it with --namespace, or choose another name',
   },
   unknownToken: {
     code: 'INVALID_ARGUMENT',
     isContextual: true,
-    remedy: 'make it with `rollcall access token create NAME --role ROLE`',
+    hint: 'make it with `rollcall access token create NAME --role ROLE`',
   },
   showedNothing: {
     code: 'DENIED',
     // Members call somebody by his address when he has shown nothing else.
     says: /not permitted: (ip:\S+|anonymous) lacks /,
-    remedy:
-      'you sent no token: set ROLLCALL_TOKEN, or name its file with --token-file; or use a certificate with --cert and --key',
+    hint: 'you sent no token: set ROLLCALL_TOKEN, or name its file with --token-file; or use a certificate with --cert and --key',
   },
   takenOff: {
     code: 'DENIED',
     says: /was deregistered by .*, (until that is lifted|for another)/,
-    remedy:
-      'use another --id, or ask that operator to allow this one again with `rollcall undrain SERVICE/ID`',
+    hint: 'use another --id, or ask that operator to allow this one again with `rollcall undrain SERVICE/ID`',
   },
   withoutTls: {
     code: 'UNAUTHENTICATED',
     reason: 'TLS_REQUIRED',
-    remedy: 'name the file of the CA with --ca, or in ROLLCALL_CA',
+    hint: 'name the file of the CA with --ca, or in ROLLCALL_CA',
   },
   tokenInClear: {
     code: 'INVALID_ARGUMENT',
     // What the SDK says instead of showing a token to everybody on the way.
     reason: 'PLAINTEXT_TOKEN',
-    remedy:
-      'name the file of the CA with --ca; add --insecure only where the network keeps strangers away',
+    hint: 'name the file of the CA with --ca; add --insecure only where the network keeps strangers away',
     isUsage: true,
   },
   unusableFiles: {
     code: 'INVALID_ARGUMENT',
     reason: 'INVALID_TLS_OPTIONS',
-    remedy:
-      'check the files that --ca, --cert and --key name, or ROLLCALL_CA, ROLLCALL_CERT and ROLLCALL_KEY',
+    hint: 'check the files that --ca, --cert and --key name, or ROLLCALL_CA, ROLLCALL_CERT and ROLLCALL_KEY',
     isUsage: true,
   },
   tokenEnded: {
     code: 'UNAUTHENTICATED',
     reason: 'TOKEN_EXPIRED',
-    remedy: 'an admin makes another with `rollcall access token create NAME --replace`',
+    hint: 'an admin makes another with `rollcall access token create NAME --replace`',
   },
   clientCertificateEnded: {
     code: 'UNAUTHENTICATED',
     reason: 'CLIENT_CERTIFICATE_EXPIRED',
-    remedy: 'make another with `rollcall cert client NAME`, where the key of the CA is',
+    hint: 'make another with `rollcall cert client NAME`, where the key of the CA is',
   },
   memberCertificateEnded: {
     code: 'UNAVAILABLE',
     reason: 'SERVER_CERTIFICATE_EXPIRED',
-    remedy:
-      'make another with `rollcall cert member NAME --renew`, where the key of the CA is, and bring it to that member: it takes it without a restart',
+    hint: 'make another with `rollcall cert member NAME --renew`, where the key of the CA is, and bring it to that member: it takes it without a restart',
   },
   otherHost: {
     code: 'UNAVAILABLE',
     reason: 'HOSTNAME_MISMATCH',
-    remedy:
-      'if a member runs there, use a name or an address that its certificate has, or make it another with all of them: `rollcall cert member NAME --renew --host HOST`',
+    hint: 'if a member runs there, use a name or an address that its certificate has, or make it another with all of them: `rollcall cert member NAME --renew --host HOST`',
   },
   otherCa: {
     code: 'UNAVAILABLE',
     reason: 'UNKNOWN_CA',
-    remedy:
-      'name the CA of this cluster with --ca or ROLLCALL_CA, and look at what its files say with `rollcall cert show`',
+    hint: 'name the CA of this cluster with --ca or ROLLCALL_CA, and look at what its files say with `rollcall cert show`',
   },
   readOnlyDisk: {
     code: 'EROFS',
-    remedy:
-      'that file system is read-only: it was mounted so, or the system made it so after a fault of the disk (see `dmesg`)',
+    hint: 'that file system is read-only: it was mounted so, or the system made it so after a fault of the disk (see `dmesg`)',
   },
-  fullDisk: { code: 'ENOSPC', remedy: 'make room on that disk' },
+  fullDisk: { code: 'ENOSPC', hint: 'make room on that disk' },
   missingFile: {
     code: 'ENOENT',
     says: /no such file or directory/,
-    remedy: 'check the path; a folder in which a file is to be written must be there',
+    hint: 'check the path; a folder in which a file is to be written must be there',
   },
   noRight: {
     code: 'EACCES',
-    remedy: 'give this user the right to do that, or choose another place',
+    hint: 'give this user the right to do that, or choose another place',
   },
 } as const satisfies Readonly<Record<string, Cause>>;
 
@@ -318,10 +310,10 @@ export function causeOf(code: string, text: string, reason?: ErrorReason): Cause
 }
 
 /** A `catch` handler for a request for which the code of `cause` has only that one meaning. */
-export function withRemedy({ code, remedy }: Cause): (error: unknown) => never {
+export function withRemedy({ code, hint }: Cause): (error: unknown) => never {
   return (error) => {
     if (!isRollcallError(error) || error.code !== code) throw error;
     const { message, exitCode } = describeFailure(error, '');
-    throw new Exit(exitCode, message, remedy);
+    throw new Exit(exitCode, message, hint);
   };
 }

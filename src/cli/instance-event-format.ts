@@ -3,7 +3,7 @@
  * instance it has shown, to say what a change changed. Pure but for that memory.
  */
 
-import type { Instance, RollEvent } from '../client/index.js';
+import type { Instance, InstanceEvent } from '../client/index.js';
 import { place, shownState } from '../format/names.js';
 import { displayWidth, pad, printable } from './output.js';
 
@@ -36,7 +36,7 @@ export class RollDescriber {
     this.service = service;
   }
 
-  describe(event: RollEvent, time: string): string[] {
+  describe(event: InstanceEvent, time: string): string[] {
     switch (event.type) {
       case 'snapshot':
         return this.snapshot(event, time);
@@ -53,7 +53,7 @@ export class RollDescriber {
     }
   }
 
-  private snapshot(event: RollEvent & { readonly type: 'snapshot' }, time: string): string[] {
+  private snapshot(event: InstanceEvent & { readonly type: 'snapshot' }, time: string): string[] {
     this.known.clear();
     const count = event.instances.length;
     const gap = gapOf(event, this.history);
@@ -68,7 +68,7 @@ export class RollDescriber {
   }
 
   private movement(
-    event: RollEvent & { readonly type: 'join' | 'change' | 'leave' },
+    event: InstanceEvent & { readonly type: 'join' | 'change' | 'leave' },
     time: string,
   ): string {
     const { instance, revision } = event;

@@ -18,7 +18,7 @@ const MEMBER_FIELDS = [
   'pid',
   'disk',
   'voter',
-  'peerProof',
+  'peerAuth',
 ] as const;
 type MemberRow = Pick<api.MemberSummary, (typeof MEMBER_FIELDS)[number]>;
 
@@ -40,7 +40,7 @@ export function instanceRow(instance: api.Instance) {
  * undefined: nothing to print. After a gap that is so for the differences, which the client works out
  * itself: scripts get the marked snapshot alone, so that every other line is a change of the log.
  */
-export function watchLine(event: api.RollEvent): object | undefined {
+export function watchLine(event: api.InstanceEvent): object | undefined {
   const { revision } = event;
   const time = new Date(event.time).toISOString();
   switch (event.type) {
@@ -128,8 +128,8 @@ function detailsOf(event: PastEvent): object {
     return { members, event: name, count, until: isoTime(until) };
   }
   if (event.type === 'leader') {
-    const { leader, term, withoutMs, members } = event;
-    return { leader: leader || null, term, withoutMs, members };
+    const { leader, term, leaderlessMs, members } = event;
+    return { leader: leader || null, term, leaderlessMs, members };
   }
   const { until, isPartial, revision, count, names, sample, shares, stayed } = event;
   const crowd = { revision, count, names, partial: isPartial, sample, shares, stayed };

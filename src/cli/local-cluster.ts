@@ -193,9 +193,9 @@ async function allReady(
     if (performance.now() > deadline) {
       const names = [...waiting].map(({ name }) => name).join(', ');
       const text = `not ready after ${timeoutMs / 1000} s: ${names}`;
-      const remedy =
+      const hint =
         'if the machine is busy, try again; "rollcall dev --log-level info" shows what they do';
-      throw new Failure(text, remedy);
+      throw new Failure(text, hint);
     }
     await new Promise((resolve) => setTimeout(resolve, READY_POLL_MS));
   }
@@ -319,8 +319,8 @@ export async function writeEndpointFile(folder: string, endpoints: string): Prom
     chmodSync(file, 0o644);
   } catch (error) {
     const problem = `${file} cannot be written: ${(error as Error).message}`;
-    const remedy = `start programs with ROLLCALL_ENDPOINTS=${endpoints}, or they do not find this cluster`;
-    return { problem: `${problem}\n${remedy}`, remove: () => {} };
+    const hint = `start programs with ROLLCALL_ENDPOINTS=${endpoints}, or they do not find this cluster`;
+    return { problem: `${problem}\n${hint}`, remove: () => {} };
   }
   return { remove: () => removeIfOurs({ directory, file, text }) };
 }
@@ -380,11 +380,11 @@ export async function checkPortsFree(count: number, basePort: number): Promise<v
   const taken = await firstTaken(count, basePort);
   if (taken === undefined) return;
   const free = await nextFreeBase(count, basePort + BASE_STEP);
-  const remedy =
+  const hint =
     free === undefined
       ? 'stop the process that uses it'
       : `stop the process that uses it, or: --base-port ${free}`;
-  throw new UsageError(`port ${taken} is in use`, remedy);
+  throw new UsageError(`port ${taken} is in use`, hint);
 }
 
 /** What was said of the doors for guests, by name: the port of the first member, or only that it is to open. */

@@ -25,6 +25,6 @@ function report(error: unknown): number {
   // Commander has printed what it had to say.
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
   const failure = describeFailure(error, askedEndpoints(program).join(', '));
-  printFailure(failure.message, failure.remedy);
+  printFailure(failure.message, failure.hint);
   return failure.exitCode;
 }

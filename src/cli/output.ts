@@ -142,9 +142,9 @@ export function note(line: string): void {
   process.stderr.write(`${escapeHidden(line)}\n`);
 }
 
-export function printFailure(message: string, remedy: string): void {
+export function printFailure(message: string, hint: string): void {
   if (message !== '') note(`${paint('red', 'error:', process.stderr)} ${printableError(message)}`);
-  if (remedy !== '') note(`  ${paint('dim', 'remedy:', process.stderr)} ${printableError(remedy)}`);
+  if (hint !== '') note(`  ${paint('dim', 'hint:', process.stderr)} ${printableError(hint)}`);
 }
 
 /**

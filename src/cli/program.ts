@@ -110,7 +110,7 @@ export async function createProgram(
 
 /** A wrong line is answered with the help of the command that it is for. */
 function adviseHelp(command: Command): void {
-  command.showHelpAfterError(`  remedy: run \`${nameOf(command)} --help\``);
+  command.showHelpAfterError(`  hint: run \`${nameOf(command)} --help\``);
   for (const child of command.commands) adviseHelp(child);
 }
 

@@ -122,7 +122,7 @@ export class RollcallClient extends TreeCalls implements api.Client {
       this.#watch(path, { scope: 'children', signal, outlastsRefusal: true });
     const told = { log, timeoutMs, label, late: this.#late };
     this.#recipes = { tree: this, watch, session, time, entropy, ...told };
-    this.#saved = keepRolls(terms.savedRolls, { time, log, history: () => links.cluster.history });
+    this.#saved = keepRolls(terms.cacheDir, { time, log, history: () => links.cluster.history });
     this.#unlisten = terms.signal && onAbort(terms.signal, this.#onAbort);
     if (terms.signal?.aborted === true) this.#onAbort();
   }
@@ -260,7 +260,7 @@ export class RollcallClient extends TreeCalls implements api.Client {
     return readCalls(this.#questions, service, options);
   }
 
-  roll(service: string, options: api.RollOptions = {}): AsyncIterable<api.RollEvent> {
+  roll(service: string, options: api.WatchInstancesOptions = {}): AsyncIterable<api.InstanceEvent> {
     checkFollowed('roll', service, options);
     const watch = (path: string, signal: AbortSignal): TreeWatch =>
       this.#watch(path, { scope: 'children', signal, filter: options.filter });

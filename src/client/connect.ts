@@ -40,10 +40,10 @@ export function connect(
     dials: processDials,
     machine: thisMachine,
   };
-  const { savedRolls, namespace } = terms;
+  const { cacheDir, namespace } = terms;
   // A folder for each namespace: services of two may have the same name.
-  const folder = savedRolls && join(savedRolls, asNamespace(namespace || namespaceOfToken(source)));
-  return new RollcallClient(parts, { ...terms, savedRolls: folder });
+  const folder = cacheDir && join(cacheDir, asNamespace(namespace || namespaceOfToken(source)));
+  return new RollcallClient(parts, { ...terms, cacheDir: folder });
 }
 
 function openWith({ tls, namespace, log }: ClientTerms, token: ShownToken): ChannelFactory {

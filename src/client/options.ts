@@ -28,7 +28,7 @@ export interface ClientTerms extends Pick<ClientOptions, 'token' | 'insecure' | 
   /** `false`: none, whatever the environment says. */
   readonly tls: TlsOptions | false | undefined;
   /** Absolute. */
-  readonly savedRolls: string | undefined;
+  readonly cacheDir: string | undefined;
   readonly log: ClientLogger;
 }
 
@@ -39,7 +39,7 @@ export function clientTerms(options: ClientOptions): ClientTerms {
   checkOptions('connect', options);
   const { timeoutMs = TIMEOUT_MS_DEFAULT, learnMembers = true, failFast = false } = options;
   const { label = defaultLabel(), namespace = process.env.ROLLCALL_NAMESPACE ?? '' } = options;
-  const { root, locality, retry = {}, tls, token, insecure, savedRolls, logger, signal } = options;
+  const { root, locality, retry = {}, tls, token, insecure, cacheDir, logger, signal } = options;
   checkMs('timeoutMs', timeoutMs);
   check('learnMembers', typeof learnMembers === 'boolean', 'true or false');
   check('failFast', typeof failFast === 'boolean', 'true or false');
@@ -52,13 +52,13 @@ export function clientTerms(options: ClientOptions): ClientTerms {
   checkTls(tls);
   check('token', token === undefined || isText(token) || typeof token === 'function', 'a token');
   check('insecure', insecure === undefined || typeof insecure === 'boolean', 'true or false');
-  check('savedRolls', savedRolls === undefined || isText(savedRolls), 'the path of a folder');
+  check('cacheDir', cacheDir === undefined || isText(cacheDir), 'the path of a folder');
   return {
     ...{ timeoutMs, learnMembers, failFast, label, tls, token, insecure, signal },
     root: new Root(root),
     zone: locality?.zone,
     namespace,
-    savedRolls: savedRolls && resolve(savedRolls),
+    cacheDir: cacheDir && resolve(cacheDir),
     backoff: backoffOf(retry),
     log: guarded(logger),
   };

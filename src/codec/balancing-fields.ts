@@ -56,12 +56,12 @@ export const BOUNDED_LOAD: Span = [125, 100, 10_000];
 const BREAKER = {
   consecutiveFailures: [0, 0, COUNT_MAX],
   windowMs: [10_000, 100, MS_MAX],
-  callsMin: [20, 1, COUNT_MAX],
+  minCalls: [20, 1, COUNT_MAX],
   failurePercent: [50, 1, PERCENT_MAX],
   slowMs: [Number.POSITIVE_INFINITY, 1, Number.POSITIVE_INFINITY],
   slowPercent: [100, 1, PERCENT_MAX],
   openMs: [5_000, 1, MS_MAX],
-  openMaxMs: [300_000, 1, MS_MAX],
+  maxOpenMs: [300_000, 1, MS_MAX],
   probes: [3, 1, PROBES_MAX],
 } as const;
 
@@ -79,18 +79,18 @@ export const SPANS = {
     baseMs: [30_000, 1, MS_MAX],
     maxMs: [300_000, 1, MS_MAX],
     maxPercent: [10, 0, PERCENT_MAX],
-    instancesMin: [5, 1, COUNT_MAX],
+    minInstances: [5, 1, COUNT_MAX],
     deviations: [1.9, 0, COUNT_MAX],
-    requestsMin: [100, 1, COUNT_MAX],
+    minRequests: [100, 1, COUNT_MAX],
     failurePercent: [0, 0, PERCENT_MAX],
   },
   breaker: BREAKER,
   serviceBreaker: BREAKER,
-  limits: { requestsMax: [1_024, 1, COUNT_MAX], serviceRequestsMax: [16_384, 1, COUNT_MAX] },
+  limits: { maxRequests: [1_024, 1, COUNT_MAX], maxServiceRequests: [16_384, 1, COUNT_MAX] },
   retry: {
-    attemptsMax: [3, 1, 10],
+    maxAttempts: [3, 1, 10],
     budgetPercent: [20, 0, PERCENT_MAX],
-    retriesMin: [3, 0, COUNT_MAX],
+    minRetries: [3, 0, COUNT_MAX],
   },
 } as const satisfies Readonly<Record<string, Readonly<Record<string, Span>>>>;
 

@@ -32,7 +32,7 @@ const HASH = /^[0-9a-f]{64}$/;
 
 const ANY_TEXT = text(Number.MAX_SAFE_INTEGER);
 const TEXTS = listOf(ANY_TEXT);
-const SECRET = layout<Pick<TokenRule, 'hash' | 'endsAt'>>({ hash: ANY_TEXT, endsAt: COUNT });
+const SECRET = layout<Pick<TokenRule, 'hash' | 'expiresAt'>>({ hash: ANY_TEXT, expiresAt: COUNT });
 const HAS_FORMER = 1;
 const HAS_TTL = 2;
 const HAS_RESET = 4;
@@ -151,14 +151,14 @@ function validateServiceRole(role: string): string | undefined {
   return `the role "${role}" must name one service, without * or spaces, as in service:web`;
 }
 
-function tokenProblem({ hash, endsAt, ttlMs, former }: TokenRule): string | undefined {
+function tokenProblem({ hash, expiresAt, ttlMs, former }: TokenRule): string | undefined {
   if (!HASH.test(hash)) return 'the hash of a token must be SHA-256 in 64 hex digits';
   if (former !== undefined && former.hash !== '')
     return 'a token cannot name the hash of the former one: the cluster knows it';
   return (
-    countProblem('the end of a token', endsAt) ??
+    countProblem('the end of a token', expiresAt) ??
     countProblem('the TTL of a token', ttlMs ?? 0) ??
-    countProblem('the end of the former token', former?.endsAt ?? 0)
+    countProblem('the end of the former token', former?.expiresAt ?? 0)
   );
 }
 

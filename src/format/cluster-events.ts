@@ -4,8 +4,8 @@
  */
 import type {
   AuditView,
+  BulkChangeEvent,
   ClusterEvent,
-  CrowdEvent,
   Instance,
   LeaderEvent,
   LogLineEvent,
@@ -40,7 +40,7 @@ export interface SaidEvent extends LogLineEvent {
 }
 
 /** With how many others who have the same in common stayed, where that is known. */
-export interface ToldCrowd extends CrowdEvent {
+export interface ToldCrowd extends BulkChangeEvent {
   readonly stayed?: readonly Share[];
 }
 
@@ -97,8 +97,8 @@ function saidBy(members: readonly MemberEvents[]): SaidEvent[] {
 }
 
 /** Of crowds that overlap, the largest was seen whole. */
-export function crowdsOf(members: readonly MemberEvents[]): CrowdEvent[] {
-  const kept: { readonly crowd: CrowdEvent; readonly member: string }[] = [];
+export function crowdsOf(members: readonly MemberEvents[]): BulkChangeEvent[] {
+  const kept: { readonly crowd: BulkChangeEvent; readonly member: string }[] = [];
   const all = members.flatMap(({ member, events }) =>
     events.flatMap((event) => (isCrowd(event) ? [{ crowd: event, member }] : [])),
   );
@@ -109,7 +109,7 @@ export function crowdsOf(members: readonly MemberEvents[]): CrowdEvent[] {
   return kept.map(({ crowd }) => crowd);
 }
 
-type Seen = { readonly crowd: CrowdEvent };
+type Seen = { readonly crowd: BulkChangeEvent };
 
 function isSame({ crowd: a }: Seen, { crowd: b }: Seen): boolean {
   return a.type === b.type && a.time <= b.until && b.time <= a.until;
@@ -145,7 +145,7 @@ function leadersOf(members: readonly MemberEvents[], since: number): ToldLeader[
 function noticesOf({ member, since: startedAt, events }: MemberEvents, since: number): Notice[] {
   const leaders = events.filter(isLeader).filter(({ leader }) => leader !== '');
   return leaders.map((event, i) => {
-    const by = event.withoutMs > 0 || event.leader === member ? [member] : [];
+    const by = event.leaderlessMs > 0 || event.leader === member ? [member] : [];
     return { event, by, isFound: i === 0 && startedAt >= since };
   });
 }
@@ -161,7 +161,7 @@ function isSameChange(a: LeaderEvent, b: LeaderEvent): boolean {
 
 /** A leader that hung, or was out of reach, comes back in the same term. */
 function isNews({ event, isFound }: Notice, changes: readonly Notice[]): boolean {
-  if (event.withoutMs > 0 && !isFound) return true;
+  if (event.leaderlessMs > 0 && !isFound) return true;
   return !changes.some((known) => known.event.term === event.term && known.event.time < event.time);
 }
 
@@ -171,8 +171,8 @@ function isNews({ event, isFound }: Notice, changes: readonly Notice[]): boolean
  */
 function joined(a: Notice, b: Notice): Notice {
   const time = Math.min(a.event.time, b.event.time);
-  const began = Math.min(...[a, b].map(({ event }) => event.time - event.withoutMs));
-  return { ...a, event: { ...a.event, time, withoutMs: time - began }, by: [...a.by, ...b.by] };
+  const began = Math.min(...[a, b].map(({ event }) => event.time - event.leaderlessMs));
+  return { ...a, event: { ...a.event, time, leaderlessMs: time - began }, by: [...a.by, ...b.by] };
 }
 
 /**
@@ -180,13 +180,13 @@ function joined(a: Notice, b: Notice): Notice {
  * it were cut off. So they are named.
  */
 function tellLeader({ event, by }: Notice, members: readonly MemberEvents[]): ToldLeader {
-  const { leader, time, withoutMs } = event;
+  const { leader, time, leaderlessMs } = event;
   const wasThere = members.some((one) => one.member === leader && one.since < time);
-  if (withoutMs === 0 || !wasThere || by.includes(leader)) return event;
+  if (leaderlessMs === 0 || !wasThere || by.includes(leader)) return event;
   return { ...event, members: [...new Set(by)].sort() };
 }
 
-function isCrowd(event: ClusterEvent): event is CrowdEvent {
+function isCrowd(event: ClusterEvent): event is BulkChangeEvent {
   return event.type !== 'leader' && event.type !== 'log';
 }
 
@@ -248,9 +248,10 @@ export function subjectOf({ action, subject }: Pick<AuditView, 'action' | 'subje
   return action === 'revoke' ? `session ${describeSession(Number(subject))}` : subject;
 }
 
-function describeLeader({ leader, term, withoutMs, members }: ToldLeader): string {
+function describeLeader({ leader, term, leaderlessMs, members }: ToldLeader): string {
   if (leader === '') return 'there has been no leader since';
-  const without = withoutMs > 0 ? `, after ${describeDuration(withoutMs)} without a leader` : '';
+  const without =
+    leaderlessMs > 0 ? `, after ${describeDuration(leaderlessMs)} without a leader` : '';
   const by = members === undefined ? '' : `${members.join(', ')}: `;
   return `${by}${leader} leads, term ${term}${without}`;
 }
@@ -332,18 +333,18 @@ export async function tellStayed(
   );
 }
 
-function isLoss(event: PastEvent): event is CrowdEvent {
-  return GONE.has(event.type) && (event as CrowdEvent).count > 1;
+function isLoss(event: PastEvent): event is BulkChangeEvent {
+  return GONE.has(event.type) && (event as BulkChangeEvent).count > 1;
 }
 
 /** Undefined: there were more than are named, so nobody can say who stayed. */
-function servicesOf({ shares, sample }: CrowdEvent): string[] | undefined {
+function servicesOf({ shares, sample }: BulkChangeEvent): string[] | undefined {
   const services = shares.filter(({ trait }) => trait === 'service');
   const named = services.reduce((sum, { count }) => sum + count, 0);
   return named === sample ? services.map(({ value }) => value) : undefined;
 }
 
-function stayedOf({ shares, revision }: CrowdEvent, instances: readonly Instance[]): Share[] {
+function stayedOf({ shares, revision }: BulkChangeEvent, instances: readonly Instance[]): Share[] {
   const before = instances.filter((one) => one.createRevision < revision && !one.suspect);
   return shares.flatMap(({ trait, value }) => {
     if (!(trait in SHOWN)) return [];

@@ -104,16 +104,16 @@ export function isWithoutQuorum(standing: Standing, all: readonly MemberView[]):
 
 /** What the cluster survives now, how many are to vote where that is not so yet, and who has no vote. */
 export function describeFailures(
-  standing: Standing & Pick<MemberStatusView, 'votersWanted'>,
+  standing: Standing & Pick<MemberStatusView, 'targetVoters'>,
   all: readonly MemberView[],
 ): string {
   const voters = votersOf(all);
   const learners = all.filter(({ member }) => !member.voter).map(({ member }) => member.name);
-  const { votersWanted } = standing;
-  const isOther = votersWanted > 0 && votersWanted !== voters.length;
+  const { targetVoters } = standing;
+  const isOther = targetVoters > 0 && targetVoters !== voters.length;
   return [
     describeWrites(standing, all),
-    ...(isOther ? [`${voters.length} voters of ${votersWanted} wanted`] : []),
+    ...(isOther ? [`${voters.length} voters of ${targetVoters} wanted`] : []),
     ...(learners.length > 0 ? [`${learners.join(', ')} without a vote`] : []),
   ].join('; ');
 }
@@ -137,7 +137,7 @@ export function describeVersion(
 ): string {
   const builds = new Set(views.flatMap(({ member }) => member.version || []));
   const text = [[...builds].sort().join(' and '), `cluster version ${clusterVersion}`].join(', ');
-  const isKnown = ({ member }: MemberView) => member.knownVersion > clusterVersion;
+  const isKnown = ({ member }: MemberView) => member.maxSupportedVersion > clusterVersion;
   // Worth knowing before an upgrade: the way back ends without a word.
   const alone = autoUpgrade ? ', and rises by itself' : '';
   if (!views.some(isKnown)) return `${text}${alone}`;
@@ -160,24 +160,24 @@ export function describeRole({ member, view }: MemberView): string {
 export interface Trouble {
   /** Said of the member. */
   readonly what: string;
-  readonly remedy: string;
+  readonly hint: string;
 }
 
 /** Why it does not follow, and what helps, in one sentence; undefined when it does. */
 export function troubleOf(row: MemberView, standing: Standing): string | undefined {
   const trouble = troubleIn(row, standing);
-  return trouble && `${row.member.name} ${trouble.what}: ${trouble.remedy}`;
+  return trouble && `${row.member.name} ${trouble.what}: ${trouble.hint}`;
 }
 
 export function troubleIn(row: MemberView, standing: Standing): Trouble | undefined {
   const { member } = row;
   if (isAbsent(row)) return troubleOfAbsent(row, standing);
   if (row.view !== undefined && !follows(row, standing))
-    return { what: 'answers, but does not follow the leader', remedy: adviseAstray(member) };
+    return { what: 'answers, but does not follow the leader', hint: adviseAstray(member) };
   if (member.role !== 'quarantined') return undefined;
   return {
     what: 'is in quarantine',
-    remedy: 'wait until it has fetched the state from the leader',
+    hint: 'wait until it has fetched the state from the leader',
   };
 }
 
@@ -186,27 +186,26 @@ function troubleOfAbsent(
   { member, heardBy, fromHere, stranger }: MemberView,
   { clusterVersion, hasQuorum }: Standing,
 ): Trouble {
-  const { address, knownVersion } = member;
-  if (knownVersion > 0 && knownVersion < clusterVersion) {
-    const remedy =
-      `its build supports cluster version ${knownVersion}, and the cluster is at ${clusterVersion}; ` +
+  const { address, maxSupportedVersion } = member;
+  if (maxSupportedVersion > 0 && maxSupportedVersion < clusterVersion) {
+    const hint =
+      `its build supports cluster version ${maxSupportedVersion}, and the cluster is at ${clusterVersion}; ` +
       'start it with a newer build';
-    return { what: 'has stopped', remedy };
+    return { what: 'has stopped', hint };
   }
   const what = `does not answer ${heardBy}`;
   if (stranger !== undefined) {
-    const remedy =
+    const hint =
       `a member of another cluster, ${stranger}, runs at ${address}; stop neither before you know which one is in use: ` +
       `\`rollcall status --endpoints ${address}\` shows the other`;
-    return { what, remedy };
+    return { what, hint };
   }
   if (fromHere === 'refused')
     return {
       what: `${what}, though it runs`,
-      remedy:
-        'it refuses this command, so leave it running; check the network between the members, and its log',
+      hint: 'it refuses this command, so leave it running; check the network between the members, and its log',
     };
-  return { what, remedy: hasQuorum ? REVIVE : LOOK_FIRST };
+  return { what, hint: hasQuorum ? REVIVE : LOOK_FIRST };
 }
 
 const REVIVE =
@@ -220,7 +219,7 @@ function adviseAstray({ peerAddress, configuredAddress }: MemberSummary): string
   return `it runs at ${peerAddress}, and the other members expect it at ${configuredAddress}; start it there`;
 }
 
-export type OpenTo = Pick<MemberSummary, 'name' | 'role' | 'peerProof'>;
+export type OpenTo = Pick<MemberSummary, 'name' | 'role' | 'peerAuth'>;
 
 export const PROOF_REMEDY =
   'give all members certificates or a join secret, one after the other: see "Who is let in" in docs/operations/clustering.md';
@@ -230,22 +229,23 @@ export function openPortTrouble(
   member: OpenTo,
   { accessMode }: Pick<MemberStatusView, 'accessMode'>,
 ): Trouble | undefined {
-  if (accessMode !== 'enforce' || isSilent(member) || !isOpenToStrangers(member.peerProof))
+  if (accessMode !== 'enforce' || isSilent(member) || !isOpenToStrangers(member.peerAuth))
     return undefined;
   const what = 'lets anybody join who reaches its peer port, and a member may do everything';
-  return { what, remedy: PROOF_REMEDY };
+  return { what, hint: PROOF_REMEDY };
 }
 
 /** Of one that ends soon, or has ended. `now`: milliseconds since 1970. */
 export function certificateTrouble(
-  { name, certificateEndsAt }: Pick<MemberStatusView, 'name' | 'certificateEndsAt'>,
+  { name, certificateExpiresAt }: Pick<MemberStatusView, 'name' | 'certificateExpiresAt'>,
   now: number,
 ): Trouble | undefined {
-  if (certificateEndsAt === 0 || certificateEndsAt - now > EXPIRY_WARNING_MS) return undefined;
-  const [end] = new Date(certificateEndsAt).toISOString().split('T');
-  const what = certificateEndsAt > now ? `ends on ${end}` : `has ended on ${end}`;
-  const remedy = `renew it, as with \`rollcall cert member ${name} --renew\``;
-  return { what: `its certificate ${what}`, remedy };
+  if (certificateExpiresAt === 0 || certificateExpiresAt - now > EXPIRY_WARNING_MS)
+    return undefined;
+  const [end] = new Date(certificateExpiresAt).toISOString().split('T');
+  const what = certificateExpiresAt > now ? `ends on ${end}` : `has ended on ${end}`;
+  const hint = `renew it, as with \`rollcall cert member ${name} --renew\``;
+  return { what: `its certificate ${what}`, hint };
 }
 
 /** The others show a member that has died as it was until they notice: within this time. */

@@ -13,13 +13,15 @@ export function tokenWarning(status: TokenStatus): Trouble | undefined {
   const shown = expiringTokens.slice(0, NAMES_SHOWN_MAX);
   const [first] = shown;
   if (first === undefined) return undefined;
-  const parts = shown.map(({ name, endsAt }) => `token ${name} ${describeExpiry(endsAt - time)}`);
+  const parts = shown.map(
+    ({ name, expiresAt }) => `token ${name} ${describeExpiry(expiresAt - time)}`,
+  );
   const others = expiringTokenCount - shown.length;
   if (others > 0) parts.push(`and ${count(others, 'other')}`);
-  const remedy =
+  const hint =
     `rotate with \`${rotateCommand(first.name)}\` and give the new token to its clients, ` +
     'or revoke a token that is no longer needed';
-  return { what: parts.join(', '), remedy };
+  return { what: parts.join(', '), hint };
 }
 
 function describeExpiry(leftMs: number): string {

@@ -27,7 +27,7 @@ export interface AccessRule {
   /** Of a token: SHA-256 of its secret part, in hex. */
   readonly hash: string;
   /** Of a token: milliseconds since 1970; 0: it does not end. */
-  readonly endsAt: number;
+  readonly expiresAt: number;
   /** Of JWTs, as they name it: iss. */
   readonly issuer: string;
   /** Of an issuer: whom its tokens must be made for, aud. */
@@ -35,7 +35,7 @@ export interface AccessRule {
   /** Of an issuer: its public keys as JWKS, or the URL of that; empty: found by OpenID Connect discovery. */
   readonly keys: string;
   /** Of a token in place of another: until when that one is good as well, milliseconds since 1970; 0: it ends at once. */
-  readonly formerEndsAt: number;
+  readonly previousExpiresAt: number;
   /**
    * The lifetime that a token was created with, which decides when the expiry warning begins. 0: it
    * does not expire, or the lifetime is unknown.
@@ -55,10 +55,10 @@ export interface SetRuleRequest {
   /** For the audit. */
   readonly who: string;
   readonly reason: string;
-  /** More than 30 % of the instances of a service may leave the roll. Without it such a change is refused: NEEDS_CONSENT. */
-  readonly acceptLosses: boolean;
-  /** Rules are enforced although members let others join without a proof, or do not answer. Without it: NEEDS_CONSENT. */
-  readonly acceptStrangersAsMembers: boolean;
+  /** More than 30 % of the instances of a service may leave the roll. Without it such a change is refused: CONFIRMATION_REQUIRED. */
+  readonly allowDeregistrations: boolean;
+  /** Rules are enforced although members let others join without a proof, or do not answer. Without it: CONFIRMATION_REQUIRED. */
+  readonly allowUnauthenticatedPeers: boolean;
 }
 
 export interface SetRuleResponse {
@@ -72,7 +72,7 @@ export interface RemoveRuleRequest {
   readonly who: string;
   readonly reason: string;
   /** As in SetRuleRequest. */
-  readonly acceptLosses: boolean;
+  readonly allowDeregistrations: boolean;
 }
 
 export interface RemoveRuleResponse {

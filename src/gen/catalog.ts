@@ -20,7 +20,7 @@ export type Catalog = {
   readonly Subscribe: Method<SubscribeRequest, SubscribeResponse>;
   /**
    * Registers, with `static`, until deregistered. A registration that lives with a session goes through
-   * the session's own stream, or through Hold: a unary call cannot speak for a session without taking
+   * the session's own stream, or through RegisterStream: a unary call cannot speak for a session without taking
    * it away from its stream, and is answered INVALID_ARGUMENT.
    */
   readonly Register: Method<RegisterRequest, RegisterResponse>;
@@ -39,7 +39,7 @@ export type Catalog = {
    * its time. Replaces one that stands.
    */
   readonly SetOverride: Method<SetOverrideRequest, SetOverrideResponse>;
-  readonly LiftOverride: Method<LiftOverrideRequest, LiftOverrideResponse>;
+  readonly DeleteOverride: Method<DeleteOverrideRequest, DeleteOverrideResponse>;
   readonly Overrides: Method<OverridesRequest, OverridesResponse>;
   /**
    * The instances of a service that timed out and are still remembered, served or not. Instances
@@ -57,29 +57,29 @@ export type Catalog = {
    * Final answers: somebody has decided, and calling again would fail again or undo that decision. The status,
    * and `code` of the ErrorDetail:
    * ABORTED            DEREGISTERED: an operator or a client took the instance off the roll.
-   * ABORTED            REPLACED: another registration took the id. A message with that HoldState comes before.
+   * ABORTED            REPLACED: another registration took the id. A message with that RegistrationStatus comes before.
    * ALREADY_EXISTS     ID_IN_USE: a server elsewhere has the id that was asked for.
    * PERMISSION_DENIED  DENIED: an operator keeps the id off the roll, or the caller may not register there.
    * INVALID_ARGUMENT   what was asked for can never be registered.
    * After any other status call again, at another member.
    */
-  readonly Hold: Method<HoldRequest, HoldResponse>;
+  readonly RegisterStream: Method<RegisterStreamRequest, RegisterStreamResponse>;
   /**
    * Changes the state of an instance that the same caller holds, such as to DRAINING before it leaves. Ask over the
-   * channel of the Hold: only the member that answers that call knows it, any other says NO_NODE.
+   * channel of the RegisterStream: only the member that answers that call knows it, any other says NO_NODE.
    */
   readonly SetState: Method<SetStateRequest, SetStateResponse>;
   /**
    * Registered for as long as this is said again, for programs that hold no call open: cron jobs, scripts, whatever speaks HTTP.
    * Any member takes the next one. Nothing is written while nothing differs. Without one the instance leaves after `ttl_ms`.
    */
-  readonly Keep: Method<KeepRequest, KeepResponse>;
+  readonly RegisterTtl: Method<RegisterTtlRequest, RegisterTtlResponse>;
   /**
-   * Ends the caller's own registration by Keep at once. The holder of a registration is an identity
+   * Ends the caller's own registration by RegisterTtl at once. The holder of a registration is an identity
    * together with the registered address and port. Fails with NO_NODE if the identity has no such
    * registration, and with ID_IN_USE if another server with that identity holds it.
    */
-  readonly Leave: Method<LeaveRequest, LeaveResponse>;
+  readonly DeregisterTtl: Method<DeregisterTtlRequest, DeregisterTtlResponse>;
 };
 
 export const InstanceState = {
@@ -197,14 +197,14 @@ export interface SetOverrideResponse {
   readonly revision: number;
 }
 
-export interface LiftOverrideRequest {
+export interface DeleteOverrideRequest {
   readonly service: string;
   readonly id: string;
   readonly who: string;
   readonly reason: string;
 }
 
-export interface LiftOverrideResponse {
+export interface DeleteOverrideResponse {
   readonly revision: number;
 }
 
@@ -383,7 +383,7 @@ export interface InstanceSnapshot {
   /** The rest follows in the next message; only the whole may be shown. */
   readonly more: boolean;
   /** Marked because the revision asked for is of another history: nothing known from there counts here. */
-  readonly otherHistory: boolean;
+  readonly epochChanged: boolean;
 }
 
 export const ChangeType = {
@@ -531,7 +531,7 @@ export interface DropSuspectsResponse {
   readonly instances: number;
 }
 
-export interface HoldRequest {
+export interface RegisterStreamRequest {
   readonly service: string;
   /** Default: <address>-<port>, with a number behind it where a server elsewhere has that. */
   readonly id: string;
@@ -556,15 +556,15 @@ export interface HoldRequest {
   readonly graceMsSet?: 'graceMs';
 }
 
-export const HoldState = {
-  HOLD_STATE_UNSPECIFIED: 0,
+export const RegistrationStatus = {
+  REGISTRATION_STATUS_UNSPECIFIED: 0,
   HELD: 1,
   /** Another registration took the id, which `instance` shows; this call ends. */
   REPLACED: 2,
 } as const;
 
 /** The first when registered, further ones whenever the instance changes on the roll. */
-export interface HoldResponse {
+export interface RegisterStreamResponse {
   readonly instance: Instance | undefined;
   readonly state: number;
   readonly revision: number;
@@ -575,18 +575,18 @@ export interface HoldResponse {
 
 export interface SetStateRequest {
   readonly service: string;
-  /** As the answer to the Hold has it. */
+  /** As the answer to the RegisterStream has it. */
   readonly id: string;
   readonly state: number;
 }
 
 export interface SetStateResponse {
   readonly revision: number;
-  /** When it drains now: after so long all of its callers have heard of it. Then cancel the call of the Hold. */
+  /** When it drains now: after so long all of its callers have heard of it. Then cancel the call of the RegisterStream. */
   readonly drainWaitMs: number;
 }
 
-export interface KeepRequest {
+export interface RegisterTtlRequest {
   readonly service: string;
   /** Default: <address>-<port>. */
   readonly id: string;
@@ -611,26 +611,26 @@ export interface KeepRequest {
   readonly weightSet?: 'weight';
 }
 
-export interface KeepResponse {
+export interface RegisterTtlResponse {
   readonly instance: Instance | undefined;
   readonly revision: number;
   /** Call again after so long: a third of the ttl, so that two calls may fail. */
-  readonly againMs: number;
-  /** When it drains: after so long all of its callers have heard of it. Then say Leave. */
+  readonly renewAfterMs: number;
+  /** When it drains: after so long all of its callers have heard of it. Then say DeregisterTtl. */
   readonly drainWaitMs: number;
 }
 
-export interface LeaveRequest {
+export interface DeregisterTtlRequest {
   readonly service: string;
   readonly id: string;
   /**
-   * The registered address and port, as in the response to Keep. Optional, but only with them can
+   * The registered address and port, as in the response to RegisterTtl. Optional, but only with them can
    * a server be sure not to remove a successor that has the same id and identity.
    */
   readonly address: string;
   readonly port: number;
 }
 
-export interface LeaveResponse {
+export interface DeregisterTtlResponse {
   readonly revision: number;
 }

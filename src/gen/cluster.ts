@@ -19,12 +19,12 @@ export type Cluster = {
    * What the answering member finds out about its process, its machine and its way to the others. Writes a few kilobytes
    * to its disk, and takes up to two seconds.
    */
-  readonly Examine: Method<ExamineRequest, ExamineResponse>;
+  readonly Diagnose: Method<DiagnoseRequest, DiagnoseResponse>;
   /**
    * Puts a question about one member to that member, over the members' own ways: whoever reaches one of them learns of all.
    * It is answered within half the time that its caller gives.
    */
-  readonly AskMember: Method<AskMemberRequest, AskMemberResponse>;
+  readonly ForwardToMember: Method<ForwardToMemberRequest, ForwardToMemberResponse>;
   /** The requests to the answering member that took longest. */
   readonly SlowRequests: Method<SlowRequestsRequest, SlowRequestsResponse>;
   /** The nodes that hold most, and those with most children. The member walks over the whole tree. */
@@ -115,7 +115,7 @@ export interface StatusResponse {
   /** Connections of clients now. */
   readonly connections: number;
   /** Watches resume without a snapshot after this revision or a later one. */
-  readonly historyFloor: number;
+  readonly compactRevision: number;
   /** The state on disk, apart from the log, is of this revision. */
   readonly checkpointIndex: number;
   /** Free on the disk of the data directory; 0 when it cannot be told. */
@@ -129,11 +129,11 @@ export interface StatusResponse {
   /** What may be written into log and state: rises once every member knows the next version and an operator says so. */
   readonly clusterVersion: number;
   /** The newest cluster version that the build of this member knows. */
-  readonly knownVersion: number;
+  readonly maxSupportedVersion: number;
   /** So many members are to vote; 0: nobody has said, and three are, or an odd number above. */
-  readonly votersWanted: number;
+  readonly targetVoters: number;
   /** When the member's certificate ends, milliseconds since 1970; 0: it has none. */
-  readonly certificateEndsAt: number;
+  readonly certificateExpiresAt: number;
   /** The cluster version rises without an operator. */
   readonly autoUpgrade: boolean;
   /** By the clock of its machine, milliseconds since 1970. */
@@ -163,7 +163,7 @@ export interface ExpiringToken {
   /** NAME, or NAMESPACE/NAME for a token of another namespace than the default. */
   readonly name: string;
   /** Milliseconds since 1970. */
-  readonly endsAt: number;
+  readonly expiresAt: number;
 }
 
 export type MembersRequest = Readonly<Record<never, never>>;
@@ -188,7 +188,7 @@ export interface MemberInfo {
   /** ok, or stalled. */
   readonly disk: string;
   /** The newest cluster version that its build knows; 0 when it has not been heard. */
-  readonly knownVersion: number;
+  readonly maxSupportedVersion: number;
   /** Where the others look for it; `peer_address` is what it says itself. */
   readonly configuredAddress: string;
   /** It counts for majorities; others learn. */
@@ -197,7 +197,7 @@ export interface MemberInfo {
    * Whether who comes to its peer port must prove to be a member, which may do everything. required. accepted: who has no proof
    * is taken at his word. none: everybody is. unknown: it has not been heard.
    */
-  readonly peerProof: string;
+  readonly peerAuth: string;
 }
 
 export interface MembersResponse {
@@ -255,7 +255,7 @@ export interface Share {
 }
 
 /** Instances that came or went together. */
-export interface CrowdEvent {
+export interface BulkChangeEvent {
   /**
    * joined; lost: without a word; left: by themselves or by somebody's hand; replaced: by other registrations; suspect:
    * timed out, and served as a last resort.
@@ -281,7 +281,7 @@ export interface LeaderEvent {
   /** Its name; empty: there has been none since. */
   readonly leader: string;
   /** How long there was none before. */
-  readonly withoutMs: number;
+  readonly leaderlessMs: number;
 }
 
 /** A warning or an error of the log of the member that answers. */
@@ -296,7 +296,7 @@ export interface LogEvent {
 export interface ClusterEvent {
   /** Milliseconds since 1970. */
   readonly time: number;
-  readonly crowd: CrowdEvent | undefined;
+  readonly crowd: BulkChangeEvent | undefined;
   readonly leader: LeaderEvent | undefined;
   readonly log: LogEvent | undefined;
   /** Which of its members is set. */
@@ -346,9 +346,9 @@ export interface CallersResponse {
   readonly stale: number;
 }
 
-export type ExamineRequest = Readonly<Record<never, never>>;
+export type DiagnoseRequest = Readonly<Record<never, never>>;
 
-export interface ExamineResponse {
+export interface DiagnoseResponse {
   /** Versions of Node.js and of the operating system. */
   readonly runtime: string;
   readonly system: string;
@@ -366,16 +366,16 @@ export interface ExamineResponse {
   readonly loadAverage: number;
   readonly processors: number;
   /** Longest time that its event loop was held up meanwhile. */
-  readonly heldUpMs: number;
+  readonly eventLoopLagMs: number;
   readonly diskFreeBytes: number | undefined;
   readonly diskBytes: number | undefined;
   /** What small writes to the data directory took until they were on disk, the shortest first. */
   readonly writesMs: readonly number[];
   /** Why they could not be made, or not in time; empty: they were. */
-  readonly writesProblem: string;
+  readonly writeError: string;
   readonly ways: readonly Way[];
   /** Why newer files of its certificate are not taken; empty: those in use are the newest. */
-  readonly certificateProblem: string;
+  readonly certificateError: string;
   /** Which of its members is set. */
   readonly openFilesKnown?: 'openFiles';
   /** Which of its members is set. */
@@ -401,11 +401,11 @@ export interface Way {
   readonly problem: string;
 }
 
-export interface AskMemberRequest {
+export interface ForwardToMemberRequest {
   /** Its name. */
   readonly member: string;
   /**
-   * A method of this service that members answer for themselves: Status, Members, Events, Callers, Calls, Examine,
+   * A method of this service that members answer for themselves: Status, Members, Events, Callers, Calls, Diagnose,
    * SlowRequests or LargestNodes.
    */
   readonly method: string;
@@ -413,7 +413,7 @@ export interface AskMemberRequest {
   readonly request: Uint8Array;
 }
 
-export interface AskMemberResponse {
+export interface ForwardToMemberResponse {
   /** The response of that method. */
   readonly response: Uint8Array | undefined;
   /** Why there is none: that member refuses, or it does not answer the one that was asked. */

@@ -83,9 +83,9 @@ syntax = "proto3";
 package rollcall.peer.v1;
 service Peer {
   rpc FetchCheckpoint(FetchCheckpointRequest) returns (stream CheckpointChunk);
-  rpc Meet(MeetRequest) returns (MeetResponse);
+  rpc Bootstrap(BootstrapRequest) returns (BootstrapResponse);
   rpc Join(JoinRequest) returns (JoinResponse);
-  rpc Ask(AskRequest) returns (AskResponse);
+  rpc Forward(ForwardRequest) returns (ForwardResponse);
 }
 message FetchCheckpointRequest {
   string cluster_id = 1;
@@ -101,28 +101,28 @@ message CheckpointChunk {
   bytes rows = 2;
   bool done = 3;
 }
-message FoundingMember {
+message InitialMember {
   string name = 1;
   string id = 2;
   string peer_address = 3;
-  uint32 known_version = 4;
+  uint32 max_supported_version = 4;
 }
-message MeetRequest {
+message BootstrapRequest {
   string name = 1;
   string member_id = 2;
   string cluster_id = 3;
-  repeated FoundingMember founders = 4;
+  repeated InitialMember founders = 4;
   uint32 protocol_version = 5;
   uint32 generation = 6;
   string mark = 7;
   string cluster_name = 8;
   uint32 version = 9;
 }
-message MeetResponse {
+message BootstrapResponse {
   string name = 1;
   string member_id = 2;
   string cluster_id = 3;
-  repeated FoundingMember founders = 4;
+  repeated InitialMember founders = 4;
   uint32 protocol_version = 5;
   uint32 generation = 6;
   string mark = 7;
@@ -143,7 +143,7 @@ message JoinResponse {
   string text = 2;
   bool settled = 3;
 }
-message AskRequest {
+message ForwardRequest {
   string cluster_id = 1;
   uint32 generation = 2;
   string mark = 3;
@@ -152,7 +152,7 @@ message AskRequest {
   repeated string proven = 6;
   string namespace = 7;
 }
-message AskResponse {
+message ForwardResponse {
   bytes answer = 1;
 }
 `,
@@ -173,11 +173,11 @@ message AccessRule {
   repeated string grants = 4;
   repeated string roles = 5;
   string hash = 6;
-  uint64 ends_at = 7;
+  uint64 expires_at = 7;
   string issuer = 8;
   string audience = 9;
   string keys = 10;
-  uint64 former_ends_at = 11;
+  uint64 previous_expires_at = 11;
   uint64 ttl_ms = 12;
 }
 message RulesRequest {}
@@ -189,8 +189,8 @@ message SetRuleRequest {
   AccessRule rule = 1;
   string who = 2;
   string reason = 3;
-  bool accept_losses = 4;
-  bool accept_strangers_as_members = 5;
+  bool allow_deregistrations = 4;
+  bool allow_unauthenticated_peers = 5;
 }
 message SetRuleResponse {
   uint64 revision = 1;
@@ -200,7 +200,7 @@ message RemoveRuleRequest {
   string name = 2;
   string who = 3;
   string reason = 4;
-  bool accept_losses = 5;
+  bool allow_deregistrations = 5;
 }
 message RemoveRuleResponse {
   uint64 revision = 1;
@@ -297,15 +297,15 @@ service Catalog {
   rpc GetService(GetServiceRequest) returns (GetServiceResponse);
   rpc SetService(SetServiceRequest) returns (SetServiceResponse);
   rpc SetOverride(SetOverrideRequest) returns (SetOverrideResponse);
-  rpc LiftOverride(LiftOverrideRequest) returns (LiftOverrideResponse);
+  rpc DeleteOverride(DeleteOverrideRequest) returns (DeleteOverrideResponse);
   rpc Overrides(OverridesRequest) returns (OverridesResponse);
   rpc Suspects(SuspectsRequest) returns (SuspectsResponse);
   rpc DropSuspects(DropSuspectsRequest) returns (DropSuspectsResponse);
   rpc Departures(DeparturesRequest) returns (DeparturesResponse);
-  rpc Hold(HoldRequest) returns (stream HoldResponse);
+  rpc RegisterStream(RegisterStreamRequest) returns (stream RegisterStreamResponse);
   rpc SetState(SetStateRequest) returns (SetStateResponse);
-  rpc Keep(KeepRequest) returns (KeepResponse);
-  rpc Leave(LeaveRequest) returns (LeaveResponse);
+  rpc RegisterTtl(RegisterTtlRequest) returns (RegisterTtlResponse);
+  rpc DeregisterTtl(DeregisterTtlRequest) returns (DeregisterTtlResponse);
 }
 enum InstanceState {
   INSTANCE_STATE_UNSPECIFIED = 0;
@@ -381,13 +381,13 @@ message SetOverrideRequest {
 message SetOverrideResponse {
   uint64 revision = 1;
 }
-message LiftOverrideRequest {
+message DeleteOverrideRequest {
   string service = 1;
   string id = 2;
   string who = 3;
   string reason = 4;
 }
-message LiftOverrideResponse {
+message DeleteOverrideResponse {
   uint64 revision = 1;
 }
 message OverridesRequest {
@@ -503,7 +503,7 @@ message InstanceSnapshot {
   uint64 revision = 2;
   bool marked = 3;
   bool more = 4;
-  bool other_history = 5;
+  bool epoch_changed = 5;
 }
 enum ChangeType {
   JOIN = 0;
@@ -594,7 +594,7 @@ message DropSuspectsResponse {
   uint64 revision = 1;
   uint32 instances = 2;
 }
-message HoldRequest {
+message RegisterStreamRequest {
   string service = 1;
   string id = 2;
   string address = 3;
@@ -615,16 +615,16 @@ message HoldRequest {
   }
   string label = 15;
 }
-enum HoldState {
-  HOLD_STATE_UNSPECIFIED = 0;
+enum RegistrationStatus {
+  REGISTRATION_STATUS_UNSPECIFIED = 0;
   HELD = 1;
   REPLACED = 2;
 }
-message HoldResponse {
+message RegisterStreamResponse {
   Instance instance = 1;
   InstanceState state = 2;
   uint64 revision = 3;
-  HoldState hold = 4;
+  RegistrationStatus hold = 4;
   string history = 15;
 }
 message SetStateRequest {
@@ -636,7 +636,7 @@ message SetStateResponse {
   uint64 revision = 1;
   uint32 drain_wait_ms = 2;
 }
-message KeepRequest {
+message RegisterTtlRequest {
   string service = 1;
   string id = 2;
   string address = 3;
@@ -654,19 +654,19 @@ message KeepRequest {
   uint32 ttl_ms = 13;
   string label = 14;
 }
-message KeepResponse {
+message RegisterTtlResponse {
   Instance instance = 1;
   uint64 revision = 2;
-  uint32 again_ms = 3;
+  uint32 renew_after_ms = 3;
   uint32 drain_wait_ms = 4;
 }
-message LeaveRequest {
+message DeregisterTtlRequest {
   string service = 1;
   string id = 2;
   string address = 3;
   uint32 port = 4;
 }
-message LeaveResponse {
+message DeregisterTtlResponse {
   uint64 revision = 1;
 }
 `,
@@ -683,8 +683,8 @@ service Cluster {
   rpc Events(EventsRequest) returns (EventsResponse);
   rpc Callers(CallersRequest) returns (CallersResponse);
   rpc Calls(CallsRequest) returns (CallsResponse);
-  rpc Examine(ExamineRequest) returns (ExamineResponse);
-  rpc AskMember(AskMemberRequest) returns (AskMemberResponse);
+  rpc Diagnose(DiagnoseRequest) returns (DiagnoseResponse);
+  rpc ForwardToMember(ForwardToMemberRequest) returns (ForwardToMemberResponse);
   rpc SlowRequests(SlowRequestsRequest) returns (SlowRequestsResponse);
   rpc LargestNodes(LargestNodesRequest) returns (LargestNodesResponse);
   rpc ChangeMember(ChangeMemberRequest) returns (ChangeMemberResponse);
@@ -740,16 +740,16 @@ message StatusResponse {
   uint64 uptime_ms = 14;
   uint64 confirmation_age_ms = 15;
   uint32 connections = 16;
-  uint64 history_floor = 17;
+  uint64 compact_revision = 17;
   uint64 checkpoint_index = 18;
   uint64 disk_free_bytes = 19;
   string disk = 20;
   bool corrupt = 21;
   uint32 generation = 22;
   uint32 cluster_version = 23;
-  uint32 known_version = 24;
-  uint32 voters_wanted = 25;
-  uint64 certificate_ends_at = 26;
+  uint32 max_supported_version = 24;
+  uint32 target_voters = 25;
+  uint64 certificate_expires_at = 26;
   bool auto_upgrade = 27;
   uint64 time = 28;
   uint64 requests = 29;
@@ -762,7 +762,7 @@ message StatusResponse {
 }
 message ExpiringToken {
   string name = 1;
-  uint64 ends_at = 2;
+  uint64 expires_at = 2;
 }
 message MembersRequest {}
 message MemberInfo {
@@ -778,10 +778,10 @@ message MemberInfo {
   uint32 pid = 10;
   string version = 11;
   string disk = 12;
-  uint32 known_version = 13;
+  uint32 max_supported_version = 13;
   string configured_address = 14;
   bool voter = 15;
-  string peer_proof = 16;
+  string peer_auth = 16;
 }
 message MembersResponse {
   repeated MemberInfo members = 1;
@@ -815,7 +815,7 @@ message Share {
   string value = 2;
   uint32 count = 3;
 }
-message CrowdEvent {
+message BulkChangeEvent {
   string movement = 1;
   uint64 until = 2;
   uint64 revision = 3;
@@ -828,7 +828,7 @@ message CrowdEvent {
 message LeaderEvent {
   uint64 term = 1;
   string leader = 2;
-  uint64 without_ms = 3;
+  uint64 leaderless_ms = 3;
 }
 message LogEvent {
   string level = 1;
@@ -838,7 +838,7 @@ message LogEvent {
 message ClusterEvent {
   uint64 time = 1;
   oneof kind {
-    CrowdEvent crowd = 2;
+    BulkChangeEvent crowd = 2;
     LeaderEvent leader = 3;
     LogEvent log = 4;
   }
@@ -868,8 +868,8 @@ message CallersResponse {
   uint32 behind = 4;
   uint32 stale = 5;
 }
-message ExamineRequest {}
-message ExamineResponse {
+message DiagnoseRequest {}
+message DiagnoseResponse {
   string runtime = 1;
   string system = 2;
   oneof open_files_known {
@@ -888,7 +888,7 @@ message ExamineResponse {
   }
   double load_average = 11;
   uint32 processors = 12;
-  double held_up_ms = 13;
+  double event_loop_lag_ms = 13;
   oneof disk_free_bytes_known {
     uint64 disk_free_bytes = 14;
   }
@@ -896,9 +896,9 @@ message ExamineResponse {
     uint64 disk_bytes = 15;
   }
   repeated double writes_ms = 16;
-  string writes_problem = 17;
+  string write_error = 17;
   repeated Way ways = 18;
-  string certificate_problem = 19;
+  string certificate_error = 19;
 }
 message Way {
   string member = 1;
@@ -907,12 +907,12 @@ message Way {
   double ms = 4;
   string problem = 5;
 }
-message AskMemberRequest {
+message ForwardToMemberRequest {
   string member = 1;
   string method = 2;
   bytes request = 3;
 }
-message AskMemberResponse {
+message ForwardToMemberResponse {
   oneof answer {
     bytes response = 1;
     ErrorDetail problem = 2;
@@ -1150,7 +1150,7 @@ service Tree {
   rpc GetAcl(GetAclRequest) returns (GetAclResponse);
   rpc SetAcl(SetAclRequest) returns (SetResponse);
   rpc History(HistoryRequest) returns (HistoryResponse);
-  rpc Forget(ForgetRequest) returns (ForgetResponse);
+  rpc PurgeHistory(PurgeHistoryRequest) returns (PurgeHistoryResponse);
   rpc Quotas(QuotasRequest) returns (QuotasResponse);
   rpc SetQuota(SetQuotaRequest) returns (SetQuotaResponse);
   rpc Transact(TransactRequest) returns (TransactResponse);
@@ -1257,7 +1257,7 @@ message HistoryRequest {
   Consistency consistency = 2;
   uint64 floor = 3;
 }
-message PastValue {
+message NodeVersion {
   uint64 revision = 1;
   uint64 time = 2;
   uint32 version = 3;
@@ -1265,9 +1265,9 @@ message PastValue {
   string reason = 5;
   bytes data = 6;
   repeated AclEntry acl = 7;
-  ValueEnd end = 8;
+  Replacement end = 8;
 }
-message ValueEnd {
+message Replacement {
   uint64 revision = 1;
   uint64 time = 2;
   string who = 3;
@@ -1275,16 +1275,16 @@ message ValueEnd {
   bool deleted = 5;
 }
 message HistoryResponse {
-  repeated PastValue values = 1;
+  repeated NodeVersion values = 1;
   uint64 revision = 2;
 }
-message ForgetRequest {
+message PurgeHistoryRequest {
   string path = 1;
   uint64 value = 2;
   string who = 3;
   string reason = 4;
 }
-message ForgetResponse {
+message PurgeHistoryResponse {
   uint64 revision = 1;
   uint32 values = 2;
 }
@@ -1360,7 +1360,7 @@ message Guard {
     uint64 children_revision = 8;
   }
 }
-message RaiseRequest {
+message AdvanceCountersRequest {
   string path = 1;
   uint32 version = 2;
   uint64 create_count = 3;
@@ -1370,7 +1370,7 @@ message Operation {
     CreateRequest create = 1;
     SetRequest set = 2;
     DeleteRequest delete = 3;
-    RaiseRequest raise = 4;
+    AdvanceCountersRequest raise = 4;
   }
 }
 message TransactRequest {
@@ -1438,7 +1438,7 @@ message Snapshot {
   bool complete = 3;
   bool marked = 4;
   bool restarted = 5;
-  bool other_history = 6;
+  bool epoch_changed = 6;
 }
 message SnapshotNode {
   Node node = 1;

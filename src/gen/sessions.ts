@@ -220,7 +220,7 @@ export interface StreamResponse {
   readonly items: readonly StreamItem[];
   /**
    * In the first message: the history that answers. A stream that is opened for another one, by the header
-   * `rollcall-history`, ends at once with WRONG_CLUSTER.
+   * `rollcall-cluster-epoch`, ends at once with WRONG_CLUSTER.
    */
   readonly history: string;
 }

@@ -14,7 +14,7 @@ export type Tree = {
   /** What stands there and stood there before, the latest first. It outlives the node. */
   readonly History: Method<HistoryRequest, HistoryResponse>;
   /** Erases what stood there before, such as a secret. An operator's act. */
-  readonly Forget: Method<ForgetRequest, ForgetResponse>;
+  readonly PurgeHistory: Method<PurgeHistoryRequest, PurgeHistoryResponse>;
   readonly Quotas: Method<QuotasRequest, QuotasResponse>;
   /** Bounds what may stand under a path; both bounds 0 lifts it. */
   readonly SetQuota: Method<SetQuotaRequest, SetQuotaResponse>;
@@ -172,7 +172,7 @@ export interface HistoryRequest {
 }
 
 /** A value that stands at a path, or stood there. */
-export interface PastValue {
+export interface NodeVersion {
   /** Of the change that wrote it: names it. */
   readonly revision: number;
   /** Milliseconds since 1970, the leader's stamp. */
@@ -186,10 +186,10 @@ export interface PastValue {
   /** Who may read it. Of what stood there before, that of then; whoever reads it needs both. */
   readonly acl: readonly AclEntry[];
   /** Unset while it stands. */
-  readonly end: ValueEnd | undefined;
+  readonly end: Replacement | undefined;
 }
 
-export interface ValueEnd {
+export interface Replacement {
   /** Of the change that put another value in its place, or deleted the node. */
   readonly revision: number;
   readonly time: number;
@@ -200,11 +200,11 @@ export interface ValueEnd {
 
 export interface HistoryResponse {
   /** The latest first; what the caller may not read is left out, with all that is older. */
-  readonly values: readonly PastValue[];
+  readonly values: readonly NodeVersion[];
   readonly revision: number;
 }
 
-export interface ForgetRequest {
+export interface PurgeHistoryRequest {
   readonly path: string;
   /** Of the value to erase. 0: all that stood there before. */
   readonly value: number;
@@ -213,7 +213,7 @@ export interface ForgetRequest {
   readonly reason: string;
 }
 
-export interface ForgetResponse {
+export interface PurgeHistoryResponse {
   readonly revision: number;
   /** How many were erased. */
   readonly values: number;
@@ -316,7 +316,7 @@ export interface Guard {
  * Answered like a Set. Members of before this answer INVALID_ARGUMENT, and NEWER_VERSION as long as one
  * of them is left.
  */
-export interface RaiseRequest {
+export interface AdvanceCountersRequest {
   readonly path: string;
   /** Changes of the data. */
   readonly version: number;
@@ -328,7 +328,7 @@ export interface Operation {
   readonly create: CreateRequest | undefined;
   readonly set: SetRequest | undefined;
   readonly delete: DeleteRequest | undefined;
-  readonly raise: RaiseRequest | undefined;
+  readonly raise: AdvanceCountersRequest | undefined;
   /** Which of its members is set. */
   readonly operation?: 'create' | 'set' | 'delete' | 'raise';
 }
@@ -430,7 +430,7 @@ export interface Snapshot {
   /** What came of it before is void: it begins anew. */
   readonly restarted: boolean;
   /** Marked because the revision asked for is of another history: nothing known from there counts here. */
-  readonly otherHistory: boolean;
+  readonly epochChanged: boolean;
 }
 
 export interface SnapshotNode {

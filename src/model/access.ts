@@ -48,7 +48,7 @@ export interface TokenRule {
   /** SHA-256 of the secret part, 64 hex digits: what the cluster holds lets nobody in. */
   readonly hash: string;
   /** Milliseconds since 1970; 0: never. Authentication compares it with the member's clock. */
-  readonly endsAt: number;
+  readonly expiresAt: number;
   /** The lifetime that it was created with. Absent if it does not expire, or if that is unknown. */
   readonly ttlMs?: number;
   /** What its bearers showed before: good for a while beside it, so that renewing a token ends nobody's calls. */
@@ -70,14 +70,14 @@ export interface ExpiringToken {
   /** "token:NAME" or "token:NAMESPACE/NAME". */
   readonly identity: string;
   /** Milliseconds since 1970. */
-  readonly endsAt: number;
+  readonly expiresAt: number;
 }
 
 export interface FormerSecret {
   /** Empty in a request: the state knows it. */
   readonly hash: string;
   /** Milliseconds since 1970. */
-  readonly endsAt: number;
+  readonly expiresAt: number;
 }
 
 /** Whoever shows a JWT of it is "jwt:NAME:SUBJECT". */
@@ -103,7 +103,7 @@ export interface Bearer {
   /** "token:NAME", "jwt:ISSUER:SUBJECT". */
   readonly identity: string;
   /** Milliseconds since 1970; 0: never. */
-  readonly endsAt: number;
+  readonly expiresAt: number;
 }
 
 /** The identity that every caller has besides those that it has proven. */

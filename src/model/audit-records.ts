@@ -13,7 +13,7 @@ export interface Author {
 export const NOBODY: Author = { who: '', why: '' };
 
 /** A value that a node has, or had until another took its place or the node went. */
-export interface PastValue extends Author {
+export interface NodeVersion extends Author {
   /** Of the change that wrote it: names it. */
   readonly revision: Revision;
   /** Milliseconds since 1970, the leader's stamp. */
@@ -24,11 +24,11 @@ export interface PastValue extends Author {
   /** Who may read it; of one that has ended, that of then. */
   readonly acl: readonly AclEntry[];
   /** undefined: it stands. */
-  readonly end: ValueEnd | undefined;
+  readonly end: Replacement | undefined;
 }
 
 /** How a value ended, and by whose change. */
-export interface ValueEnd extends Author {
+export interface Replacement extends Author {
   readonly revision: Revision;
   readonly time: number;
   /** With its node. */

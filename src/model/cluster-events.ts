@@ -34,7 +34,7 @@ export interface Share {
 }
 
 /** Instances that came or went together. */
-export interface CrowdEvent {
+export interface BulkChangeEvent {
   readonly type: Movement;
   /** Of the first and of the last, milliseconds since 1970: stamps of the leader. */
   readonly time: number;
@@ -64,16 +64,16 @@ export interface LeaderEvent {
   /** Name of the leader; empty: there has been none since. */
   readonly leader: string;
   /** How long there was none before. */
-  readonly withoutMs: number;
+  readonly leaderlessMs: number;
 }
 
 /** Something that has happened to the cluster, as one member saw it. */
-export type ClusterEvent = CrowdEvent | LeaderEvent | LogLineEvent;
+export type ClusterEvent = BulkChangeEvent | LeaderEvent | LogLineEvent;
 
 /** What one member knows of the past. */
 export interface Timeline {
   /** Since then it has seen everything itself. */
   readonly since: number;
   /** Oldest first. */
-  readonly events: readonly (CrowdEvent | LeaderEvent)[];
+  readonly events: readonly (BulkChangeEvent | LeaderEvent)[];
 }

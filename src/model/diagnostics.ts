@@ -1,7 +1,7 @@
 /** What a member finds out about its process, its machine and its way to the others when somebody asks. */
 
 /** Undefined: the system does not say. */
-export interface Examination {
+export interface MemberDiagnostics {
   /** Versions of Node.js and of the operating system. */
   readonly runtime: string;
   readonly system: string;
@@ -25,7 +25,7 @@ export interface Examination {
     readonly average: number;
     readonly processors: number;
     /** Longest time that the event loop was held up while it was examined. */
-    readonly heldUpMs: number;
+    readonly eventLoopLagMs: number;
   };
   readonly disk: {
     readonly freeBytes: number | undefined;
@@ -37,7 +37,7 @@ export interface Examination {
   };
   readonly ways: readonly Way[];
   /** Why newer files of its certificate are not taken; empty: those in use are the newest. */
-  readonly certificateProblem: string;
+  readonly certificateError: string;
 }
 
 /** From this member to a port of another. */

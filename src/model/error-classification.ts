@@ -56,14 +56,14 @@ const GIVEN_UP: ReadonlySet<unknown> = new Set([
 const ASKED_MAX = 10;
 
 /**
- * Whether a call is not to be tried again, however it failed. Who refused it does not count against `attemptsMax`: half of a service may
+ * Whether a call is not to be tried again, however it failed. Who refused it does not count against `maxAttempts`: half of a service may
  * have died at once. 1 turns retries off.
  */
 export function wasLastAttempt(
-  attemptsMax: number,
+  maxAttempts: number,
   { made, refused }: { readonly made: number; readonly refused: number },
 ): boolean {
-  return attemptsMax === 1 || made - refused >= attemptsMax || made >= ASKED_MAX;
+  return maxAttempts === 1 || made - refused >= maxAttempts || made >= ASKED_MAX;
 }
 
 const GRPC_OK = 0;

@@ -52,7 +52,7 @@ const FAILURES = [
   'INTERNAL',
   'UNAUTHENTICATED',
   'OLDER_VERSION',
-  'NEEDS_CONSENT',
+  'CONFIRMATION_REQUIRED',
 ] as const;
 
 export type RefusalCode = (typeof REFUSALS)[number];

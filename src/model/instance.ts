@@ -133,7 +133,7 @@ export type LeaveReason =
  * Why a reader of the roll sees it no more: `filtered` when it no longer fits the reader's filter, `unknown`
  * when it went in a gap that a marked snapshot closed.
  */
-export type RollLeaveReason = LeaveReason | 'filtered' | 'unknown';
+export type InstanceLeaveReason = LeaveReason | 'filtered' | 'unknown';
 
 /** What is not stated does not filter. */
 export interface InstanceFilter {

@@ -102,7 +102,7 @@ export interface MemberDescription {
   /** Where clients reach it: HOST:PORT. */
   readonly clientAddress: string;
   readonly httpAddress: string;
-  readonly peerProof: PeerProof;
+  readonly peerAuth: PeerProof;
 }
 
 /**
@@ -130,7 +130,7 @@ export interface MemberStatus extends MemberDescription {
   readonly commitIndex: Index;
   readonly appliedIndex: Index;
   /** The newest cluster version that its build reads and writes. */
-  readonly knownVersion: number;
+  readonly maxSupportedVersion: number;
   /** The slowest first. */
   readonly slowReaders: readonly SlowReader[];
   /** The input for the health of services; at most CALL_COUNTS_SHARED_MAX. */
@@ -178,7 +178,7 @@ export interface MembershipReply {
 
 /** A client's question about one member, from another that the client reaches. */
 export interface PassedQuestion {
-  /** As the public API has it: an `AskMemberRequest`, whose answer is an `AskMemberResponse`. */
+  /** As the public API has it: an `ForwardToMemberRequest`, whose answer is an `ForwardToMemberResponse`. */
   readonly question: Uint8Array;
   /** HOST:PORT of the client. */
   readonly client: string;

@@ -53,6 +53,6 @@ function serviceOf<Name extends keyof Services & string>(name: Name): Services[N
 /** The trailer in which a failed call carries its ErrorDetail. */
 export const ERROR_TRAILER = 'rollcall-error-bin';
 /** The header that names the history: of the answer, and of the revisions that a request brings. */
-export const HISTORY_HEADER = 'rollcall-history';
+export const HISTORY_HEADER = 'rollcall-cluster-epoch';
 /** In which namespace a call is; without it that of its token, or the default one. */
 export const NAMESPACE_HEADER = 'rollcall-namespace';

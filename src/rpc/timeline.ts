@@ -10,13 +10,13 @@ export function eventFrom({ time, crowd, leader, log }: wire.ClusterEvent): Clus
     return [{ type: 'log', time, level: log.level as LogLineEvent['level'], event, text }];
   }
   if (leader !== undefined) {
-    const { term, withoutMs } = leader;
-    return [{ type: 'leader', time, term, leader: leader.leader, withoutMs }];
+    const { term, leaderlessMs } = leader;
+    return [{ type: 'leader', time, term, leader: leader.leader, leaderlessMs }];
   }
   return crowd === undefined ? [] : [crowdFrom(time, crowd)];
 }
 
-function crowdFrom(time: number, crowd: wire.CrowdEvent): ClusterEvent {
+function crowdFrom(time: number, crowd: wire.BulkChangeEvent): ClusterEvent {
   const { movement, revision, shares, partial, ...same } = crowd;
   return {
     type: movement as Movement,

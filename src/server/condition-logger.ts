@@ -66,7 +66,7 @@ function sayHalted(logger: Logger, quarantined: readonly string[], voters: numbe
 function saySplit(logger: Logger, { revision, digests }: Split, peers: Peers): void {
   const byName = Object.fromEntries([...digests].map(([id, digest]) => [peers.nameOf(id), digest]));
   logger.error(
-    { event: 'state.split', revision, digests: byName },
+    { event: 'state.diverged', revision, digests: byName },
     'corrupt: the members hold different data and no majority agrees, so nothing is served ' +
       'until another voter is back and decides it; with none to come, stop the one that is wrong ' +
       'and start the other again',
@@ -119,7 +119,7 @@ export class SilenceNotice {
     this.#answering.set(id, answers);
     if (answered === undefined) return;
     const peer = peers.nameOf(id);
-    if (answers) this.#logger.warn({ event: 'peer.back', peer }, 'a member answers again');
+    if (answers) this.#logger.warn({ event: 'peer.up', peer }, 'a member answers again');
     else this.#logger.warn({ event: 'peer.down', peer }, 'a member does not answer any more');
   }
 }

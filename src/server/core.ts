@@ -98,7 +98,7 @@ export class Core {
       term,
       commitIndex,
       appliedIndex: this.tree.revision,
-      knownVersion: tuning.knownVersion,
+      maxSupportedVersion: tuning.maxSupportedVersion,
       slowReaders: this.parts.readers.told(),
       callCounts: this.parts.clients.callCounts.shared,
     };
@@ -488,7 +488,7 @@ function joinParts(options: CoreOptions, whole: Whole) {
   };
   const told = { watches, counts, routing, recent, leading };
   const applied = { ...told, state, changes, reads, sessions, gate, leadersApplied };
-  const applier = new Applier(applied, options.appliedAt, tuning.knownVersion);
+  const applier = new Applier(applied, options.appliedAt, tuning.maxSupportedVersion);
   const { status } = whole;
   const upgrade: ChangesPorts['upgrade'] = (request, answer) => upgrades.take(request, answer);
   const asked = { raft, peers, state, clock, outgoing, status, upgrade };

@@ -84,7 +84,7 @@ export async function writeOwnerToken(
     return createHash('sha256').update(secret).digest('hex');
   } catch (error) {
     logger.warn(
-      { event: 'owner.unwritten', error: (error as Error).message },
+      { event: 'owner_token.write_failed', error: (error as Error).message },
       `${FILE} cannot be written: nobody is let in by it`,
     );
     await rm(fresh, { force: true }).catch(() => {});

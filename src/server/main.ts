@@ -301,11 +301,11 @@ async function findCluster(
   const identity = storage.identity!;
   const { initialMembers, joinVia } = config;
   const { history, founders, version = FIRST_VERSION } = identity;
-  const { knownVersion } = { ...DEFAULT_TUNING, ...config.tuning };
+  const { maxSupportedVersion } = { ...DEFAULT_TUNING, ...config.tuning };
   const known =
     history === undefined ? {} : { known: { history, founders: founders.voters, version } };
   const joining = joinVia === undefined ? {} : { joinVia };
-  const terms = { initialMembers, knownVersion, ...known, ...joining, signal: kept.signal };
+  const terms = { initialMembers, maxSupportedVersion, ...known, ...joining, signal: kept.signal };
   const founded = await transport.meet(terms);
   if (history !== undefined) return;
   await storage.writeIdentity({
@@ -382,8 +382,8 @@ function describeSelf(config: MemberConfig, id: MemberId) {
   const own = initialMembers.find((member) => member.name === name);
   const peerAddress = own?.peerAddress ?? config.peerAddress ?? config.peerListen;
   const addresses = { peerAddress, clientAddress, httpAddress };
-  const peerProof = peerProofOf(config);
-  return { id, name, pid: process.pid, version: VERSION, ...addresses, peerProof };
+  const peerAuth = peerProofOf(config);
+  return { id, name, pid: process.pid, version: VERSION, ...addresses, peerAuth };
 }
 
 function countEnd(metrics: Metrics, cause: string): void {
@@ -453,7 +453,7 @@ function createProver(config: MemberConfig, id: MemberId): Prover {
     ...{ self: { id, name }, cluster, secret, tls },
     unproven: (problem) => {
       if (told.isNews({ peer: name, problem }, performance.now()))
-        logger.warn({ event: 'peer.unproven', problem }, 'a member could not prove itself');
+        logger.warn({ event: 'peer.unauthenticated', problem }, 'a member could not prove itself');
     },
   });
 }
@@ -477,9 +477,9 @@ async function sayTooOld(
   transport: SocketTransport,
 ): Promise<void> {
   const { memberId, founders } = storage.identity!;
-  const { knownVersion } = { ...DEFAULT_TUNING, ...config.tuning };
+  const { maxSupportedVersion } = { ...DEFAULT_TUNING, ...config.tuning };
   const about = describeSelf(config, memberId);
-  const status = { ...unheard(about), ...about, knownVersion };
+  const status = { ...unheard(about), ...about, maxSupportedVersion };
   const untold = new Set(founders.voters.map(({ id }) => id).filter((id) => id !== memberId));
   const silent = (): never => {
     throw new RollcallError('UNAVAILABLE', 'this member does not serve');

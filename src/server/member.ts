@@ -142,7 +142,7 @@ export class Member implements Service, TransportHandler {
       hasQuorum: core.hasQuorum,
       isQuarantined: parts.quarantine.isOn,
       isCorrupt: parts.integrity.split !== undefined,
-      votersWanted: configuration.target ?? 0,
+      targetVoters: configuration.target ?? 0,
       isAutoUpgraded: tree.isVersionAuto,
       accessMode: tree.rights.mode,
       confirmationAgeMs: Math.min(core.confirmationAgeMs, Number.MAX_SAFE_INTEGER),
@@ -150,7 +150,7 @@ export class Member implements Service, TransportHandler {
       proposals: parts.proposals,
       watches: parts.clients.watches.count,
       clients: parts.clients.connections.size,
-      historyFloor: tree.historyFloor,
+      compactRevision: tree.compactRevision,
       uptimeMs: this.#ports.clock.nowMs() - this.#startedAtMs,
       connections: this.connections.current,
       checkpointIndex: this.#ports.checkpointer.latest.index,
@@ -228,7 +228,7 @@ export class Member implements Service, TransportHandler {
     if (this.#isStopped) return;
     const { history, historyEnded, logger } = this.#ports;
     const error = endedError(history, by);
-    logger.error({ event: 'member.ended', by: by.generation }, error.message);
+    logger.error({ event: 'member.superseded', by: by.generation }, error.message);
     this.stop();
     const recorded = historyEnded?.(by) ?? Promise.resolve();
     recorded.then(() => this.#fail(error), this.#fail);
@@ -360,7 +360,7 @@ export class Member implements Service, TransportHandler {
         const isRemote = error instanceof RollcallError && error.code !== 'NEWER_VERSION';
         if (!isRemote) return this.#stopWith(error);
         const why = { from: order.from, error: error.message };
-        logger.warn({ event: 'state.unfetched', ...why }, 'fetching the state failed');
+        logger.warn({ event: 'state.fetch_failed', ...why }, 'fetching the state failed');
         this.#guard(() => this.core.raft.snapshotFailed(order.from));
       },
     );

@@ -214,8 +214,8 @@ export class Peers {
   }
 
   /** The newest cluster version that it said to know. */
-  knownVersion(id: MemberId): number {
-    return this.#statuses.get(id)?.status.knownVersion ?? FIRST_VERSION;
+  maxSupportedVersion(id: MemberId): number {
+    return this.#statuses.get(id)?.status.maxSupportedVersion ?? FIRST_VERSION;
   }
 
   /** Best first: who was heard after `sinceMs` rather than who may hang, then who has most of the log. */
@@ -248,10 +248,10 @@ export function unheard({ id, name, peerAddress }: ConfiguredMember): MemberStat
     appliedIndex: NO_INDEX,
     pid: 0,
     version: '',
-    knownVersion: 0,
+    maxSupportedVersion: 0,
     clientAddress: '',
     httpAddress: '',
-    peerProof: 'unknown',
+    peerAuth: 'unknown',
     slowReaders: [],
     callCounts: [],
   };

@@ -4,7 +4,7 @@
  */
 
 import type { Logger, Time } from '../lib/environment.js';
-import type { Examination, SlowRequest } from '../model/diagnostics.js';
+import type { MemberDiagnostics, SlowRequest } from '../model/diagnostics.js';
 import type { LogLine } from '../model/log-buffer.js';
 import { fullPath, HIDDEN_COUNTS, rootOf } from '../model/namespace.js';
 import type { CredentialSource, TlsMode } from '../security/tls/acceptor.js';
@@ -65,7 +65,7 @@ export interface MemberWork {
 export interface Examining {
   /** Costs nothing worth mentioning. */
   readonly work: MemberWork;
-  examine(): Promise<Examination>;
+  examine(): Promise<MemberDiagnostics>;
   /** Warnings and errors of its log since then, milliseconds since 1970. */
   warnings(from: number): readonly LogLine[];
   /** Since then; the slowest first. */

@@ -1,7 +1,7 @@
 /** What may be asked of the state, and what is answered. When a read runs is another's: `clients/reads.ts`. */
 
 import type { AccessMode, NamedRule, Verb, Verdict } from '../model/access.js';
-import type { Departure, PastValue, ShownAct } from '../model/audit-records.js';
+import type { Departure, NodeVersion, ShownAct } from '../model/audit-records.js';
 import type { Register } from '../model/command.js';
 import type { Revision, SessionId } from '../model/ids.js';
 import type { InstanceFilter, RememberedSuspect } from '../model/instance.js';
@@ -156,7 +156,7 @@ export type Answer =
       readonly found: { readonly acl: readonly AclEntry[]; readonly stat: NodeStat } | undefined;
     }
   /** The latest first. */
-  | { readonly type: 'history'; readonly values: readonly PastValue[] }
+  | { readonly type: 'history'; readonly values: readonly NodeVersion[] }
   | { readonly type: 'quotas'; readonly quotas: readonly QuotaUsage[] }
   | { readonly type: 'namespaces'; readonly namespaces: readonly NamespaceView[] }
   | { readonly type: 'service'; readonly service: ServiceView }

@@ -355,7 +355,7 @@ export interface ServiceStatus extends TreeFigures {
   /** Streams of clients that use this member: spare connections have none. */
   readonly clients: number;
   /** Watches resume without a snapshot after this revision or a later one. */
-  readonly historyFloor: Revision;
+  readonly compactRevision: Revision;
   /** The state on disk, apart from the log, is of this revision. */
   readonly checkpointIndex: Revision;
   /** On disk: the rows of the latest checkpoint of this life, and the log. */
@@ -366,7 +366,7 @@ export interface ServiceStatus extends TreeFigures {
   /** Members disagree about the state and no majority holds one: nothing is served. */
   readonly isCorrupt: boolean;
   /** 0: never set. */
-  readonly votersWanted: number;
+  readonly targetVoters: number;
   /** The cluster version rises without an operator. */
   readonly isAutoUpgraded: boolean;
   readonly accessMode: AccessMode;

@@ -49,5 +49,5 @@ export const DEFAULT_TUNING = {
   /** Not heard for so long a voter may be replaced: far above any pause that it comes back from by itself. */
   silentMs: 5_000,
   /** The newest cluster version that this build knows; tests start members of older and newer builds with another. */
-  knownVersion: KNOWN_VERSION,
+  maxSupportedVersion: KNOWN_VERSION,
 };

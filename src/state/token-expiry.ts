@@ -28,15 +28,15 @@ export function findExpiringTokens(
   for (const { root, name, rule } of rights.tokensWithExpiry) {
     if (!isDue(rule, now)) continue;
     const identity = root === ROOT ? `token:${name}` : `token:${namespaceOf(root)}/${name}`;
-    if (isShortLived(rule) && (rule.endsAt <= now || !isInUse(identity))) continue;
-    found.push({ root, identity, endsAt: rule.endsAt });
+    if (isShortLived(rule) && (rule.expiresAt <= now || !isInUse(identity))) continue;
+    found.push({ root, identity, expiresAt: rule.expiresAt });
   }
-  return found.sort((a, b) => a.endsAt - b.endsAt);
+  return found.sort((a, b) => a.expiresAt - b.expiresAt);
 }
 
 /** Never in the first half of the TTL, so that a token that is rotated in time causes no warning. */
-function isDue({ endsAt, ttlMs = Number.POSITIVE_INFINITY }: TokenRule, now: number): boolean {
-  const leftMs = endsAt - now;
+function isDue({ expiresAt, ttlMs = Number.POSITIVE_INFINITY }: TokenRule, now: number): boolean {
+  const leftMs = expiresAt - now;
   return leftMs <= Math.min(EXPIRY_WARNING_MS, ttlMs / 2) && leftMs > -EXPIRED_REPORT_MS;
 }
 

@@ -19,9 +19,9 @@ import { type Ranked, Ranking } from '../lib/collections/indexed-heap.js';
 import {
   type Author,
   NOBODY,
-  type PastValue,
+  type NodeVersion,
+  type Replacement,
   type ShownAct,
-  type ValueEnd,
 } from '../model/audit-records.js';
 import { NO_INDEX, type Revision } from '../model/ids.js';
 import {
@@ -142,7 +142,7 @@ export class PastRecord extends TrackedRow implements RowHolder {
     return headOf(this).acl;
   }
 
-  value(): PastValue {
+  value(): NodeVersion {
     const { revision, time, isDeleted, by } = this;
     return valueIn(this, { revision, time, isDeleted, who: by.who, why: by.why });
   }
@@ -154,7 +154,7 @@ export function hasStood(modifyTime: number, time: number): boolean {
 }
 
 /** What stands in the row of a node, or stood there until `end`. */
-export function valueIn(row: StoredRow, end?: ValueEnd): PastValue {
+export function valueIn(row: StoredRow, end?: Replacement): NodeVersion {
   const { stat, author = NOBODY, acl } = headOf(row);
   const { modifyRevision, modifyTime, version } = stat;
   const written = { revision: modifyRevision, time: modifyTime, version, ...author };

@@ -6,7 +6,7 @@
 import { SERVICES_ROOT, servicePath } from '../codec/instance.js';
 import { decodeSettings } from '../codec/settings.js';
 import type { ExpiringToken } from '../model/access.js';
-import type { Departure, PastValue } from '../model/audit-records.js';
+import type { Departure, NodeVersion } from '../model/audit-records.js';
 import type { TreeEvent } from '../model/event.js';
 import { type MemberId, NO_INDEX, type Revision, type SessionId } from '../model/ids.js';
 import { WHOLE_ANSWER_BYTES_MAX } from '../model/limits.js';
@@ -332,7 +332,7 @@ export class TreeView {
    * What stands at a path, whatever its list says, and what stood there before, the latest first: up to what they may not read by
    * the list that it had.
    */
-  valuesAt(path: string, { identities }: Reader): PastValue[] {
+  valuesAt(path: string, { identities }: Reader): NodeVersion[] {
     const { nodes, rights } = this.state;
     const isAdmin = rights.isAdmin(identities, path);
     const node = nodes.get(path);
@@ -343,7 +343,7 @@ export class TreeView {
   }
 
   /** What stood there before, the latest first. Whoever may not read all of it is asked about by `valuesAt`. */
-  pastOf(path: string): PastValue[] {
+  pastOf(path: string): NodeVersion[] {
     const values = this.state.past.of(path).map((record) => record.value());
     return values.reverse();
   }
@@ -508,7 +508,7 @@ export class TreeView {
   }
 
   /** History is complete above this revision. */
-  get historyFloor(): Revision {
+  get compactRevision(): Revision {
     return this.state.history.floor;
   }
 
@@ -521,7 +521,7 @@ export class TreeView {
   }
 }
 
-function withShownAcl(value: PastValue, identities: readonly string[]): PastValue {
+function withShownAcl(value: NodeVersion, identities: readonly string[]): NodeVersion {
   return { ...value, acl: shownAcl(value.acl, identities) ?? [] };
 }
 

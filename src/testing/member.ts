@@ -197,7 +197,7 @@ export class MemoryMember {
     if (storage.identity === undefined) {
       const configuration = { voters: founders, learners: [] };
       const identity = { memberId: this.id, history, founders: configuration, boot: 1 };
-      await storage.writeIdentity({ ...identity, version: tuning.knownVersion });
+      await storage.writeIdentity({ ...identity, version: tuning.maxSupportedVersion });
     }
     return storage;
   }
@@ -228,8 +228,8 @@ export class MemoryMember {
     const clientAddress = this.addressOf('client');
     const addresses = { peerAddress: this.#peerAddress, clientAddress, httpAddress: '' };
     // Nobody can reach a port for members that there is not.
-    const peerProof = 'required' as const;
-    return { id, name, pid: process.pid, version: VERSION, ...addresses, peerProof };
+    const peerAuth = 'required' as const;
+    return { id, name, pid: process.pid, version: VERSION, ...addresses, peerAuth };
   }
 }
 

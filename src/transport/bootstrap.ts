@@ -24,8 +24,8 @@ import type { ConfiguredMember } from '../model/raft-log.js';
 import { resolvePlaces } from './address.js';
 import {
   askOnce,
-  type FoundingMemberMessage,
   historyOf,
+  type InitialMemberMessage,
   isDenied,
   isLate,
   type MeetMessage,
@@ -38,7 +38,7 @@ export interface MeetingOptions {
   /** What its operator calls the cluster. */
   readonly cluster: string;
   /** The newest cluster version that this build knows. */
-  readonly knownVersion: number;
+  readonly maxSupportedVersion: number;
   readonly self: { readonly id: MemberId; readonly name: string };
   readonly initialMembers: readonly InitialMember[];
   /** When this member belongs to a cluster already: nobody is asked, others are answered. */
@@ -78,14 +78,14 @@ export class Meeting {
 
   constructor(options: MeetingOptions) {
     this.#options = options;
-    const { self, knownVersion } = options;
-    this.#met = new Map([[self.name, { id: self.id, knownVersion }]]);
+    const { self, maxSupportedVersion } = options;
+    this.#met = new Map([[self.name, { id: self.id, maxSupportedVersion }]]);
     this.#founded = options.known;
   }
 
   /** What this member says of itself to whoever asks. */
   answer(): MeetMessage {
-    const { self, initialMembers, cluster: clusterName, knownVersion } = this.#options;
+    const { self, initialMembers, cluster: clusterName, maxSupportedVersion } = this.#options;
     const founders = this.#founded?.founders ?? describeFounders(initialMembers, this.#met);
     const { lineage = '', generation = 1, mark = '' } = this.#founded?.history ?? {};
     return {
@@ -97,7 +97,7 @@ export class Meeting {
       founders,
       protocolVersion: PEER_PROTOCOL_VERSION,
       clusterName,
-      version: this.#founded?.version ?? knownVersion,
+      version: this.#founded?.version ?? maxSupportedVersion,
     };
   }
 
@@ -215,9 +215,10 @@ export class Meeting {
     if (difference !== undefined) {
       throw invalid(`the initial members differ from those of ${there}: ${difference}`);
     }
-    const said = { id: asMemberId(answer.memberId), knownVersion: answer.version };
+    const said = { id: asMemberId(answer.memberId), maxSupportedVersion: answer.version };
     const known = this.#met.get(member.name);
-    if (known?.id !== said.id || known.knownVersion !== said.knownVersion) this.#agreed.clear();
+    if (known?.id !== said.id || known.maxSupportedVersion !== said.maxSupportedVersion)
+      this.#agreed.clear();
     this.#met.set(member.name, said);
     if (agrees(answer, this.#met)) this.#agreed.add(member.name);
     else this.#agreed.delete(member.name);
@@ -258,7 +259,9 @@ export class Meeting {
       name: member.name,
       peerAddress: member.peerAddress,
     }));
-    const version = Math.min(...[...this.#met.values()].map(({ knownVersion }) => knownVersion));
+    const version = Math.min(
+      ...[...this.#met.values()].map(({ maxSupportedVersion }) => maxSupportedVersion),
+    );
     return { history: firstHistory(clusterIdOf(founders)), founders, version };
   }
 
@@ -267,7 +270,7 @@ export class Meeting {
     const { several } = this.#clusters;
     if (several !== undefined)
       return logger.warn(
-        { event: 'join.unclear', clusters: several },
+        { event: 'join.ambiguous', clusters: several },
         'members of several clusters answer: this one joins when only one of them is left, or named in --join and ' +
           '--initial-members',
       );
@@ -291,7 +294,7 @@ function foundedOf(history: History, answer: MeetMessage): Founded {
 function askMember(
   question: Omit<Question<MeetMessage, MeetMessage>, 'method'>,
 ): Promise<MeetMessage> {
-  return askOnce({ ...question, method: PEER_SERVICE.Meet });
+  return askOnce({ ...question, method: PEER_SERVICE.Bootstrap });
 }
 
 /** Whether a process runs as that member, at its address. */
@@ -343,7 +346,7 @@ export interface Founded {
 interface Met {
   readonly id: MemberId;
   /** The newest cluster version. */
-  readonly knownVersion: number;
+  readonly maxSupportedVersion: number;
 }
 
 const CLUSTER_ID_DIGITS = 32;
@@ -386,10 +389,10 @@ function toFounders(message: MeetMessage): ConfiguredMember[] {
 function describeFounders(
   members: readonly InitialMember[],
   met: ReadonlyMap<string, Met>,
-): FoundingMemberMessage[] {
+): InitialMemberMessage[] {
   return members.map(({ name, peerAddress }) => {
-    const { id = '', knownVersion = 0 } = met.get(name) ?? {};
-    return { name, peerAddress, id, knownVersion };
+    const { id = '', maxSupportedVersion = 0 } = met.get(name) ?? {};
+    return { name, peerAddress, id, maxSupportedVersion };
   });
 }
 
@@ -397,9 +400,11 @@ function describeFounders(
 function agrees({ founders }: MeetMessage, met: ReadonlyMap<string, Met>): boolean {
   return (
     founders.length === met.size &&
-    founders.every(({ name, id, knownVersion }) => {
+    founders.every(({ name, id, maxSupportedVersion }) => {
       const known = met.get(name);
-      return known !== undefined && known.id === id && known.knownVersion === knownVersion;
+      return (
+        known !== undefined && known.id === id && known.maxSupportedVersion === maxSupportedVersion
+      );
     })
   );
 }

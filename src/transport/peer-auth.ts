@@ -151,7 +151,7 @@ export class Prover {
     if (who === undefined) throw new Refusal('the introduction cannot be read');
     const problem =
       this.#claimProblem(who) ??
-      (socket instanceof TLSSocket ? certificateProblem(socket, who, isDialed) : undefined);
+      (socket instanceof TLSSocket ? certificateError(socket, who, isDialed) : undefined);
     if (problem !== undefined) throw new Refusal(problem);
     return who;
   }
@@ -427,7 +427,7 @@ const nameOf = (socket: Socket): string =>
   socket.remoteAddress === undefined ? 'the other side' : originOf(socket);
 
 /** Why the certificate of the other side does not prove what it says of itself. `isDialed`: by this side. */
-function certificateProblem(
+function certificateError(
   socket: TLSSocket,
   { cluster, name }: Introduction,
   isDialed: boolean,

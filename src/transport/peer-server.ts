@@ -77,9 +77,9 @@ export async function listenForPeers(listen: string, calls: PeerCalls, prover: P
   });
   server.addService(PEER_SERVICE, {
     FetchCheckpoint: calls.fetchCheckpoint,
-    Meet: calls.meet,
+    Bootstrap: calls.meet,
     Join: calls.join,
-    Ask: calls.ask,
+    Forward: calls.ask,
   } as UntypedServiceImplementation);
   const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
   const room = new PeerRoom();
@@ -215,7 +215,7 @@ function refuseCalls(details: string) {
   server.addService(PEER_SERVICE, {
     FetchCheckpoint: (call: { emit(event: 'error', error: object): void }) =>
       call.emit('error', refusal),
-    ...{ Meet: refuse, Join: refuse, Ask: refuse },
+    ...{ Bootstrap: refuse, Join: refuse, Forward: refuse },
   } as unknown as UntypedServiceImplementation);
   const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
   const take = (socket: Socket): void => {

@@ -69,11 +69,11 @@ export interface SocketTransportOptions {
   readonly prover?: Prover | undefined;
 }
 
-/** `knownVersion` left out: that of this build. */
+/** `maxSupportedVersion` left out: that of this build. */
 export type MeetOptions = Omit<
   MeetingOptions,
-  'cluster' | 'self' | 'logger' | 'prover' | 'knownVersion'
-> & { readonly knownVersion?: number };
+  'cluster' | 'self' | 'logger' | 'prover' | 'maxSupportedVersion'
+> & { readonly maxSupportedVersion?: number };
 
 /** Of a caller who had proven himself: who it was is not known any more. */
 const GONE = 'its connection is gone';
@@ -146,7 +146,7 @@ export class SocketTransport implements Transport {
   async meet(options: MeetOptions): Promise<Founded> {
     assert(this.#meeting === undefined, 'meet is called once');
     const { self, logger } = this.#options;
-    const { signal: wanted, knownVersion = KNOWN_VERSION, ...rest } = options;
+    const { signal: wanted, maxSupportedVersion = KNOWN_VERSION, ...rest } = options;
     const { initialMembers, joinVia = [] } = options;
     const own = initialMembers.find(({ name }) => name === self.name)?.peerAddress;
     const all = [...initialMembers.map(({ peerAddress }) => peerAddress), ...joinVia];
@@ -154,7 +154,7 @@ export class SocketTransport implements Transport {
     const closing = this.#closing.signal;
     this.#meeting = new Meeting({
       ...rest,
-      knownVersion,
+      maxSupportedVersion,
       self,
       cluster: this.#cluster,
       prover: this.#prover,

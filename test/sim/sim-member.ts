@@ -94,7 +94,7 @@ export class SimMember {
   /** Whether a fault that was put into its disk explains why it stopped: then its process just ends. */
   excuses: (error: Error) => boolean = () => false;
   /** The newest cluster version that the build of its next life knows. */
-  knownVersion: number;
+  maxSupportedVersion: number;
   /** Somebody damages its disk now and then. */
   mayBeDamaged = false;
   /** Its disk has lost what it needs to come back under its id: dead for the rest of the run. */
@@ -120,7 +120,7 @@ export class SimMember {
     this.id = options.id;
     this.name = options.name;
     this.clusterId = clusterId;
-    this.knownVersion = options.tuning.knownVersion;
+    this.maxSupportedVersion = options.tuning.maxSupportedVersion;
     this.#options = options;
     this.#random = world.stream(`member ${own}`);
     this.clock = new SimClock(world);
@@ -303,7 +303,7 @@ export class SimMember {
       clock,
       random: this.#random,
       logger: this.#options.logger ?? LOGGER,
-      tuning: { ...tuning, knownVersion: this.knownVersion },
+      tuning: { ...tuning, maxSupportedVersion: this.maxSupportedVersion },
       ...(raftLimits === undefined ? {} : { raftLimits }),
       describeSelf: () => describe(id, name, this.peerAddress),
       sessionEnded: () => {},
@@ -349,7 +349,7 @@ export class SimMember {
       memberId: id,
       history: firstHistory(this.clusterId),
       founders: configuration,
-      version: tuning.knownVersion,
+      version: tuning.maxSupportedVersion,
       boot: 1,
     };
     if (storage.identity === undefined) await storage.writeIdentity(identity);
@@ -360,5 +360,5 @@ export class SimMember {
 function describe(id: MemberId, name: string, peerAddress: string) {
   const address = `${name}:1`;
   const addresses = { peerAddress, clientAddress: address, httpAddress: address };
-  return { id, name, pid: 1, version: 'sim', ...addresses, peerProof: 'none' as const };
+  return { id, name, pid: 1, version: 'sim', ...addresses, peerAuth: 'none' as const };
 }

@@ -44,7 +44,7 @@ export function nextBuild(): SourceChange[] {
 export function olderBuild(): SourceChange[] {
   return [
     { file: 'gen/version.js', line: /VERSION = '[^']+'/, by: "VERSION = '0.0.9'" },
-    { file: 'api/member.js', line: /^ +Examine: {$/m, by: 'NotYet: {' },
+    { file: 'api/member.js', line: /^ +Diagnose: {$/m, by: 'NotYet: {' },
   ];
 }
 

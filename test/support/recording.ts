@@ -116,7 +116,7 @@ export class Recording {
 /** Somebody does not answer, is missing, or has not been told the newest: so it is for a moment whenever a member stops. */
 function isAmiss(shown: ReadonlyMap<string, string>): boolean {
   return [...shown].some(([series, value]) => {
-    if (/^(up|rollcall_failures_survived)\{/.test(series)) return Number(value) < 1;
+    if (/^(up|rollcall_failure_tolerance)\{/.test(series)) return Number(value) < 1;
     return /^rollcall_callers\{/.test(series) && !series.includes('"current"') && value !== '0';
   });
 }

@@ -117,7 +117,7 @@ export function falseIn(text: string, world: World): string[] {
   const lines = text.split('\n').filter((line) => line.trim() !== '');
   return lines.flatMap((line) => {
     const harm = harmIn(line, text, world);
-    if (harm.length > 0 || /^ *remedy: /.test(line)) return harm;
+    if (harm.length > 0 || /^ *hint: /.test(line)) return harm;
     for (const [pattern, judge] of SENTENCES) {
       const found = pattern.exec(line);
       if (found !== null) return judge(world, ...found.slice(1)) ? [] : [`false: ${line}`];

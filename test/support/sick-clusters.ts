@@ -57,8 +57,12 @@ export async function startSickClusters(): Promise<SickClusters> {
   const targets = Object.entries(named).map(([name, members]) => targetOf(name, members));
   const states = [
     lostMajority(named.lost),
-    missingInstances(named.thin, { alert: 'RollcallServiceGone', service: 'api', left: 3 }),
-    missingInstances(named.thin, { alert: 'RollcallServiceShort', service: 'web', left: 9 }),
+    missingInstances(named.thin, { alert: 'RollcallServiceDown', service: 'api', left: 3 }),
+    missingInstances(named.thin, {
+      alert: 'RollcallServiceBelowExpected',
+      service: 'web',
+      left: 9,
+    }),
     missingMember(named.thin, { alert: 'RollcallNoSpareMember', cluster: 'thin', name: 'r3' }),
     elections(named.busy),
     otherState(named.busy),
@@ -121,7 +125,7 @@ function missingInstances(members: TestCluster, { alert, service, left }: Loss):
       for (let i = left; i < 10; i++) await register(`back-${i}`);
     };
   };
-  const receiver = alert === 'RollcallServiceGone' ? 'pager' : 'desk';
+  const receiver = alert === 'RollcallServiceDown' ? 'pager' : 'desk';
   return { alert, cluster: 'thin', receiver, begin };
 }
 
@@ -133,7 +137,7 @@ function otherState(members: TestCluster): SickState {
     members.start('r3');
     return () => {};
   };
-  return { alert: 'RollcallStateDiffers', cluster: 'busy', receiver: 'desk', begin };
+  return { alert: 'RollcallStateDiverged', cluster: 'busy', receiver: 'desk', begin };
 }
 
 function elections(members: TestCluster): SickState {
@@ -146,7 +150,7 @@ function elections(members: TestCluster): SickState {
     }
     return () => {};
   };
-  return { alert: 'RollcallLeaderUnsteady', cluster: 'busy', receiver: 'board', begin };
+  return { alert: 'RollcallFrequentLeaderChanges', cluster: 'busy', receiver: 'board', begin };
 }
 
 /** It watches a service, and takes nothing of what it is told after the first message. */
@@ -195,7 +199,7 @@ function expiringToken(members: TestCluster): SickState {
     await server.lock('/locks/brief').acquire();
     return () => server.close();
   };
-  return { alert: 'RollcallTokenExpires', cluster: 'full', receiver: 'desk', begin };
+  return { alert: 'RollcallTokenExpiring', cluster: 'full', receiver: 'desk', begin };
 }
 
 const start = (members: number) => startPatiently({ members });
@@ -228,7 +232,7 @@ async function startAged() {
   const common = { cluster: 'aged', receiver: 'desk' };
   const states: SickState[] = [
     {
-      ...{ ...common, alert: 'RollcallCertificateEnds' },
+      ...{ ...common, alert: 'RollcallCertificateExpiring' },
       begin: async () => () => certify(365),
     },
     {

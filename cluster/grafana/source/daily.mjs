@@ -21,7 +21,7 @@ export const DAILY = {
     now({
       title: 'Losses of members that are survived now',
       says: 'Voters that may fail before the cluster takes no changes any more.',
-      queries: [['min(rollcall:failures_survived{cluster=~"$cluster"})', 'losses']],
+      queries: [['min(rollcall:failure_tolerance{cluster=~"$cluster"})', 'losses']],
       levels: thresholds(['red'], ['orange', 0], ['green', 1]),
       words: { '-1': 'No majority' },
     }),
@@ -63,7 +63,7 @@ export const DAILY = {
     graph({
       title: '3. Losses of members that are survived',
       says: '0: the next one stops all changes. Below 0: there are none now.',
-      queries: [['rollcall:failures_survived{cluster=~"$cluster"}', '{{cluster}}']],
+      queries: [['rollcall:failure_tolerance{cluster=~"$cluster"}', '{{cluster}}']],
       min: -1,
     }),
     outdatedCallers({

@@ -28,7 +28,7 @@ export const MEMBER = {
     now({
       title: 'Since a majority was heard',
       says: 'Past 1.5 s the clients of this member are told STALE.',
-      queries: [[`rollcall_confirmation_age_seconds{${ONE}}`, '']],
+      queries: [[`rollcall_raft_last_contact_seconds{${ONE}}`, '']],
       unit: 's',
       levels: thresholds(['green'], ['red', 1.5]),
     }),

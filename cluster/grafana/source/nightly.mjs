@@ -56,7 +56,7 @@ export const NIGHTLY = {
     now({
       title: 'If one more member is lost',
       says: 'By the members that vote and are connected now.',
-      queries: [['clamp_max(min(rollcall:failures_survived{cluster=~"$cluster"}), 1)', '']],
+      queries: [['clamp_max(min(rollcall:failure_tolerance{cluster=~"$cluster"}), 1)', '']],
       levels: thresholds(['red'], ['orange', 0], ['green', 1]),
       words: {
         '-1': 'There is no majority already',

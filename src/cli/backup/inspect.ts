@@ -47,7 +47,6 @@ function survey(file: string): Promise<Contents> {
 /** Its own words say what is wrong with the file. */
 export function backupFailure(error: unknown): unknown {
   if (!isRollcallError(error)) return error;
-  const remedy =
-    error.code === 'NEWER_VERSION' ? 'use the build that wrote it, or a newer one' : '';
-  return new Failure(error.message, remedy);
+  const hint = error.code === 'NEWER_VERSION' ? 'use the build that wrote it, or a newer one' : '';
+  return new Failure(error.message, hint);
 }

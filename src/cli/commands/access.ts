@@ -51,7 +51,7 @@ export function addAccess(program: Command): void {
     .child('mode', 'show or set whether rules are enforced')
     .addArgument(new Argument('[mode]', 'whether rules are enforced').choices(ACCESS_MODES))
     .option(
-      '--accept-strangers-as-members',
+      '--allow-unauthenticated-peers',
       'enforce although anybody can join as a member, and then do everything',
     )
     .option(...YES)
@@ -192,21 +192,24 @@ interface Act {
 }
 
 /** As the SDK takes it. */
-const acting = ({ reason, yes }: Act) => ({ reason, acceptLosses: yes });
+const acting = ({ reason, yes }: Act) => ({ reason, allowDeregistrations: yes });
 
 interface Shown {
   readonly kind: string;
   readonly name: string;
   /** What it may, which roles it has, or whom its tokens are for. */
   readonly may: readonly string[];
-  readonly endsAt: number;
+  readonly expiresAt: number;
 }
 
 const COLUMNS: readonly Column<Shown>[] = [
   { title: 'KIND', value: (row) => row.kind },
   { title: 'NAME', value: (row) => row.name },
   { title: 'MAY', value: (row) => row.may.join(', ') },
-  { title: 'ENDS', value: (row) => (row.endsAt === 0 ? '' : describeTime(row.endsAt, Date.now())) },
+  {
+    title: 'ENDS',
+    value: (row) => (row.expiresAt === 0 ? '' : describeTime(row.expiresAt, Date.now())),
+  },
 ];
 const WHAT_MODES_DO: Readonly<Record<AccessMode, string>> = {
   open: 'everybody may do everything',
@@ -226,12 +229,12 @@ export async function list(client: Client, { output }: Pick<Flags, 'output'>): P
 export async function mode(
   client: Client,
   wanted: AccessMode | undefined,
-  { acceptStrangersAsMembers, ...meant }: Act & { readonly acceptStrangersAsMembers?: true },
+  { allowUnauthenticatedPeers, ...meant }: Act & { readonly allowUnauthenticatedPeers?: true },
 ): Promise<void> {
   const { access } = client.admin;
   if (wanted === 'enforce') await showLosses(client, { kind: 'mode', mode: wanted });
   if (wanted !== undefined)
-    await access.setMode(wanted, { ...acting(meant), acceptStrangersAsMembers });
+    await access.setMode(wanted, { ...acting(meant), allowUnauthenticatedPeers });
   const now = modeIn(await access.rules());
   printLine(`${now}: ${WHAT_MODES_DO[now]}`);
 }
@@ -346,18 +349,18 @@ function builtIn(rules: readonly AccessRuleView[]): Shown[] {
   const held = new Set(rules.flatMap(({ roles }) => roles).filter(isServiceRole));
   return [...Object.keys(BUILT_IN_ROLES), ...[...held].sort()]
     .filter((name) => !own.has(name))
-    .map((name) => ({ kind: 'role', name, may: builtInGrants(name)!, endsAt: 0 }));
+    .map((name) => ({ kind: 'role', name, may: builtInGrants(name)!, expiresAt: 0 }));
 }
 
 function shownOf(rule: AccessRuleView): Shown {
-  const { kind, name, grants, roles, endsAt, issuer, audience } = rule;
+  const { kind, name, grants, roles, expiresAt, issuer, audience } = rule;
   if (kind === 'issuer')
-    return { kind, name, may: [`name callers of ${audience}: ${issuer}`], endsAt };
-  return { kind, name, may: kind === 'role' ? grants : roles, endsAt };
+    return { kind, name, may: [`name callers of ${audience}: ${issuer}`], expiresAt };
+  return { kind, name, may: kind === 'role' ? grants : roles, expiresAt };
 }
 
-function rowOf({ kind, name, may, endsAt }: Shown): object {
-  return { kind, name, may, endsTime: endsAt === 0 ? null : isoTime(endsAt) };
+function rowOf({ kind, name, may, expiresAt }: Shown): object {
+  return { kind, name, may, endsTime: expiresAt === 0 ? null : isoTime(expiresAt) };
 }
 
 /**
@@ -392,8 +395,8 @@ async function noSuchRole(client: Client, roles: readonly string[]): Promise<Exi
   const unknown = roles.find((role) => !known.has(role) && !isServiceRole(role));
   if (unknown === undefined) return undefined;
   const message = `there is no role ${unknown}${describeNear(nearNames(unknown, known))}`;
-  const remedy = 'see `rollcall access list`, or make it with `rollcall access role`';
-  return new Exit(EXIT.usage, message, remedy);
+  const hint = 'see `rollcall access list`, or make it with `rollcall access role`';
+  return new Exit(EXIT.usage, message, hint);
 }
 
 /** A member may take longer to read them than a client waits for an answer; then it knows when it is asked again. */
@@ -499,10 +502,10 @@ export async function createToken(client: Client, terms: NewToken): Promise<void
   const what = 'replaces the former token';
   const replacing = terms.reason === undefined ? what : `${terms.reason} (${what})`;
   const reason = isInUse ? replacing : terms.reason;
-  const formerMs = isInUse && terms.leaked !== true ? FORMER_MS : undefined;
+  const overlapMs = isInUse && terms.leaked !== true ? FORMER_MS : undefined;
   if (isInUse) await showLosses(client, { kind: 'token', name, roles });
   const act = acting({ ...terms, reason });
-  const create = () => access.createToken(name, { roles, ttlMs, formerMs }, act);
+  const create = () => access.createToken(name, { roles, ttlMs, overlapMs }, act);
   const token = await withRoles(client, roles, create);
   printLine(token);
   const expiry = ttlMs === undefined ? 'does not expire' : `expires ${isoTime(Date.now() + ttlMs)}`;
@@ -511,7 +514,7 @@ export async function createToken(client: Client, terms: NewToken): Promise<void
   if (terms.role?.includes('service') && !rules.some(isRole('service')))
     note('the role service may register as any service; --service NAME allows only one');
   if (!isInUse) return;
-  const until = describeFormer(formerMs, rotated?.endsAt ?? 0);
+  const until = describeFormer(overlapMs, rotated?.expiresAt ?? 0);
   note(`the former token is ${until}: give this one to the programs that used it`);
 }
 
@@ -519,10 +522,10 @@ const isRole = (name: string) => (rule: AccessRuleView) =>
   rule.kind === 'role' && rule.name === name;
 
 /** A rotation never extends the life of the former token. */
-function describeFormer(formerMs: number | undefined, endsAt: number): string {
-  if (formerMs === undefined) return 'refused from now on';
-  const expiresSooner = endsAt > 0 && endsAt < Date.now() + formerMs;
-  return expiresSooner ? `good until ${isoTime(endsAt)}` : 'good for another hour';
+function describeFormer(overlapMs: number | undefined, expiresAt: number): string {
+  if (overlapMs === undefined) return 'refused from now on';
+  const expiresSooner = expiresAt > 0 && expiresAt < Date.now() + overlapMs;
+  return expiresSooner ? `good until ${isoTime(expiresAt)}` : 'good for another hour';
 }
 
 /** A rotation that names no roles keeps those of the rotated token. */
@@ -545,7 +548,7 @@ function chooseTtl(
   rotated: AccessRuleView | undefined,
 ): number | undefined {
   if (ttl !== undefined) return ttl === 'forever' ? undefined : ttl;
-  if (rotated === undefined || rotated.endsAt === 0) return undefined;
+  if (rotated === undefined || rotated.expiresAt === 0) return undefined;
   if (rotated.ttlMs > 0) return rotated.ttlMs;
   throw new UsageError(
     `token ${name} has an expiry, but its TTL is not recorded`,
@@ -555,13 +558,13 @@ function chooseTtl(
 
 /** One that has ended is missed by nobody. */
 export function hasToken(
-  rules: readonly Pick<AccessRuleView, 'kind' | 'name' | 'endsAt'>[],
+  rules: readonly Pick<AccessRuleView, 'kind' | 'name' | 'expiresAt'>[],
   name: string,
   now: number,
 ): boolean {
   return rules.some(
     (rule) =>
-      rule.kind === 'token' && rule.name === name && (rule.endsAt === 0 || rule.endsAt > now),
+      rule.kind === 'token' && rule.name === name && (rule.expiresAt === 0 || rule.expiresAt > now),
   );
 }
 

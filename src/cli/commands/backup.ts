@@ -51,7 +51,7 @@ export function addBackup(program: Command): void {
       '--replace <cluster>',
       'replace the saved cluster of this name: its clients go on here, its old members stop for good',
     )
-    .option('--set-aside', 'keep the old data of that folder, in a folder before-… in it')
+    .option('--keep-old-data', 'keep the old data of that folder, in a folder before-… in it')
     .action(async (file: string, flags: Omit<RestoreFlags, 'who'>) =>
       (await import('../member/recover.js')).runRestore(file, { ...flags, ...byline({}) }),
     )

@@ -88,8 +88,8 @@ function explained(error: unknown, service: string, instance: Instance | undefin
       : error;
   }
   const message = `${service}/${instance.id} cannot be reached at ${instance.url}: ${cause}`;
-  const remedy = `is it running? see \`rollcall why ${service}/${instance.id}\``;
-  return new Failure(message, remedy);
+  const hint = `is it running? see \`rollcall why ${service}/${instance.id}\``;
+  return new Failure(message, hint);
 }
 
 /** The body goes to stdout as it comes. */

@@ -2,7 +2,7 @@
 
 import { totalsOf } from '../../catalog/rollout-baseline.js';
 import type {
-  CallFigures,
+  CallStats,
   Calls,
   InstanceCalls,
   ServiceCalls,
@@ -18,7 +18,7 @@ import { isDataFormat, parseName } from '../parse.js';
 const SINCE_MS = 15 * 60_000;
 const MINUTE_MS = 60_000;
 
-const FIGURES: readonly Column<CallFigures>[] = [
+const FIGURES: readonly Column<CallStats>[] = [
   { title: 'REQUESTS', value: ({ requests }) => String(requests), align: 'right' },
   {
     title: 'FAILED',
@@ -100,7 +100,7 @@ function describeSum(sum: ServiceCalls): string {
   return `${service}: ${numbers}; median ${median}, p99 ${p99}, slowest ${describeMs(sum.maxMs)}`;
 }
 
-function describeFailures({ requests, failures }: CallFigures): string {
+function describeFailures({ requests, failures }: CallStats): string {
   if (failures === 0) return '0';
   // `toPrecision` alone prints 100 as 1.0e+2.
   const percent = Number(((100 * failures) / requests).toPrecision(2));

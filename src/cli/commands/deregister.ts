@@ -99,8 +99,8 @@ async function runSuspects(
   if (names.length === 0) {
     const missing = await missingService(client, service);
     if (missing !== undefined) throw missing;
-    const remedy = `list its instances with \`rollcall instances ${service}\``;
-    throw new Failure(`${service} has no suspects`, remedy);
+    const hint = `list its instances with \`rollcall instances ${service}\``;
+    throw new Failure(`${service} has no suspects`, hint);
   }
   const impacts = await impactOf(client, names);
   const { reason, dryRun } = options;
@@ -135,8 +135,8 @@ async function once(
 ): Promise<Deed> {
   if (!(await isOnRoll(client, name))) {
     const who = describeInstanceName(name);
-    const remedy = `see \`rollcall why ${who}\`; to refuse its id from now on, add --for`;
-    throw new Failure(`${who} is not registered`, remedy);
+    const hint = `see \`rollcall why ${who}\`; to refuse its id from now on, add --for`;
+    throw new Failure(`${who} is not registered`, hint);
   }
   return {
     done: 'deregistered; it may register again',
@@ -224,8 +224,8 @@ async function standingOverride(client: Client, name: InstanceName): Promise<Ove
   const wanted = describeInstanceName(name);
   const near = describeNear(nearNames(wanted, overrides.map(describeInstanceName)));
   const message = `${wanted} is not drained: nothing to undo${near}`;
-  const remedy = `see \`rollcall services show ${name.service}\``;
-  throw new Failure(message, remedy);
+  const hint = `see \`rollcall services show ${name.service}\``;
+  throw new Failure(message, hint);
 }
 
 /** What comes of it is up to the instance. */

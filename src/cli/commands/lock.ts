@@ -363,15 +363,15 @@ export async function deniedIdentity(
 export function lockFailure(error: unknown, path: string, identity?: string): unknown {
   if (error instanceof HeldElsewhere) return error;
   // Only a failure with a code of its own names where we looked.
-  const { message, remedy, exitCode } = describeFailure(error, '');
-  // The message of this error includes its remedy.
+  const { message, hint, exitCode } = describeFailure(error, '');
+  // The message of this error includes its hint.
   if (isRollcallError(error) && error.reason === 'LIMIT_MISMATCH')
     return new Exit(exitCode, message);
   if (exitCode !== EXIT.failure) return error;
   if (identity === undefined || !isRollcallError(error, 'DENIED'))
-    return new Exit(EXIT.notRun, message, remedy);
-  const hint = NAMELESS.test(identity) ? CAUSES.showedNothing.remedy : allow(identity, path);
-  return new Exit(EXIT.notRun, `${identity} may not hold the lock ${path}`, hint);
+    return new Exit(EXIT.notRun, message, hint);
+  const fix = NAMELESS.test(identity) ? CAUSES.showedNothing.hint : allow(identity, path);
+  return new Exit(EXIT.notRun, `${identity} may not hold the lock ${path}`, fix);
 }
 
 /** Not for the node in the line: that has another name each time. */

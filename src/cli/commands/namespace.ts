@@ -73,6 +73,6 @@ export function addNamespace(program: Command): void {
 
 function inUse(name: string, error: unknown): unknown {
   if (!isRollcallError(error, 'NOT_EMPTY')) return error;
-  const remedy = `\`rollcall --namespace ${name} sessions\` names its clients; --recursive deletes its nodes with it`;
-  return new Failure(error.message, remedy);
+  const hint = `\`rollcall --namespace ${name} sessions\` names its clients; --recursive deletes its nodes with it`;
+  return new Failure(error.message, hint);
 }

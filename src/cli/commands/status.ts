@@ -108,10 +108,10 @@ export async function runStatus(client: Client, flags: StatusFlags): Promise<voi
   }
   for (const { view } of members) {
     const trouble = view && certificateTrouble(view, Date.now());
-    if (trouble) note(`${view.name}: ${trouble.what}: ${trouble.remedy}`);
+    if (trouble) note(`${view.name}: ${trouble.what}: ${trouble.hint}`);
   }
   const tokens = tokenWarning(standing);
-  if (tokens !== undefined) note(printable(`${tokens.what}: ${tokens.remedy}`));
+  if (tokens !== undefined) note(printable(`${tokens.what}: ${tokens.hint}`));
   const open = members.filter(({ member }) => openPortTrouble(member, standing) !== undefined);
   if (open.length > 0) note(openPortsNote(open));
   if (!standing.hasQuorum) throw noQuorum(picture);
@@ -173,7 +173,7 @@ const detailsOf = (status: MemberStatusView): readonly (readonly [string, string
   ['nodes', String(status.nodes)],
   ['sessions', String(status.sessions)],
   ['watches', `${status.watches}, at ${status.name}`],
-  ['history', `from revision ${status.historyFloor}, at ${status.name}`],
+  ['history', `from revision ${status.compactRevision}, at ${status.name}`],
   ['checkpoint', `of revision ${status.checkpointIndex}, at ${status.name}`],
 ];
 
@@ -185,15 +185,15 @@ export function noQuorum({ standing, members }: Picture): Exit {
     : `${name} has no quorum, so there are no writes and no consistent reads through it`;
   const absent = members.filter(isAbsent);
   if (absent.length === 0) {
-    const remedy =
+    const hint =
       'the members answer: if they find no leader within a few seconds, check the network between them, then their logs';
-    return new Exit(EXIT.noQuorum, message, remedy);
+    return new Exit(EXIT.noQuorum, message, hint);
   }
   const names = absent.map(({ member }) => member.name).join(', ');
-  const remedy =
+  const hint =
     `see on their machines whether they run, and start those that do not: ${names}, not heard by ${name}; ` +
     'only if the disks of most members are lost, see `rollcall recover --help`';
-  return new Exit(EXIT.noQuorum, message, remedy);
+  return new Exit(EXIT.noQuorum, message, hint);
 }
 
 function openPortsNote(open: readonly MemberView[]): string {

@@ -56,7 +56,7 @@ async function runWait(command: Command, service: string, flags: WaitFlags): Pro
     const missing = isEmpty ? await missingService(client, service) : undefined;
     if (missing === undefined) throw tookTooLong(discovery, goal, flags.timeout);
     const message = `${missing.message}, after ${describeDuration(flags.timeout)}`;
-    throw new Exit(EXIT.timeout, message, missing.remedy);
+    throw new Exit(EXIT.timeout, message, missing.hint);
   });
 }
 

@@ -1,7 +1,7 @@
 /** `rollcall watch SERVICE`: who is here, then every join, change and leave as it happens, shown or acted on. */
 
 import { Option } from 'commander';
-import type { RollEvent } from '../../client/index.js';
+import type { InstanceEvent } from '../../client/index.js';
 import { HOOK_MS_DEFAULT } from '../../model/client-limits.js';
 import { type Command, type Flags, withClient } from '../context.js';
 import { UsageError } from '../errors.js';
@@ -127,14 +127,14 @@ function hooksOf({ commandLine, flags }: Watch, isShown: boolean): Hooks | undef
   return { command, each, debounceMs: debounce ?? 0, timeoutMs: flags.execTimeout, webhook };
 }
 
-function dataPrinter(format: DataFormat): (event: RollEvent) => Promise<void> {
+function dataPrinter(format: DataFormat): (event: InstanceEvent) => Promise<void> {
   return async (event) => {
     const line = watchLine(event);
     if (line !== undefined) await printEvent(line, format);
   };
 }
 
-function textPrinter(service: string): (event: RollEvent) => void | Promise<void> {
+function textPrinter(service: string): (event: InstanceEvent) => void | Promise<void> {
   const roll = new RollDescriber(service);
   return (event) => {
     const time = new Date(event.time).toTimeString().slice(0, 8);

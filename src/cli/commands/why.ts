@@ -1,8 +1,8 @@
 /** `rollcall why SERVICE[/ID]`: who vanished, and why? From the record that the cluster keeps of departures. */
 import type {
   AuditView,
+  BulkChangeEvent,
   Client,
-  CrowdEvent,
   DepartureView,
   Instance,
   LogLineEvent,
@@ -87,9 +87,9 @@ async function runWhy(client: Client, name: InstanceName, output: Output): Promi
 }
 
 async function nothingKnown(client: Client, facts: WhyFacts): Promise<Exit> {
-  const { message, remedy } = await noSuchInstance(client, facts, facts.record.ids);
+  const { message, hint } = await noSuchInstance(client, facts, facts.record.ids);
   const reach = describeReach(facts.service, facts.record, Date.now());
-  return new Failure(`${message}\n  ${reach}`, remedy);
+  return new Failure(`${message}\n  ${reach}`, hint);
 }
 
 function whyRow(facts: WhyFacts, now: number): object {
@@ -340,7 +340,7 @@ export interface WhyFacts extends InstanceName {
   /** Its registrations that ended, oldest first. */
   readonly departures: readonly DepartureView[];
   /** With whom it left last, where the record has none of its departures any more. */
-  readonly crowd?: CrowdEvent | undefined;
+  readonly crowd?: BulkChangeEvent | undefined;
   readonly record: RecordReach;
   /** Tokens that were revoked or replaced before it last left, if that may be why. */
   readonly lostTokens: readonly AuditView[];
@@ -487,7 +487,7 @@ function isKnown({ current, override, departures, crowd, suspect }: WhyFacts): b
  * less of each. It never hides the answer that is there without it. Undefined also for whoever may not ask: that takes
  * more than reading the service.
  */
-async function readCrowd(client: Client, name: InstanceName): Promise<CrowdEvent | undefined> {
+async function readCrowd(client: Client, name: InstanceName): Promise<BulkChangeEvent | undefined> {
   const instance = describeInstanceName(name);
   const { diagnosis } = client.admin;
   const asked = askEach(client, (options) => diagnosis.events({ ...options, instance }));
@@ -499,7 +499,7 @@ async function readCrowd(client: Client, name: InstanceName): Promise<CrowdEvent
 export function crowdOf(
   instance: string,
   members: readonly MemberEvents[],
-): CrowdEvent | undefined {
+): BulkChangeEvent | undefined {
   const crowds = members.map((member) => {
     const events = member.events.filter(
       (event) => 'names' in event && event.type !== 'joined' && event.names.includes(instance),
@@ -511,7 +511,7 @@ export function crowdOf(
     .at(-1);
 }
 
-const VERBS: Readonly<Record<CrowdEvent['type'], string>> = {
+const VERBS: Readonly<Record<BulkChangeEvent['type'], string>> = {
   joined: 'joined',
   lost: 'was lost',
   left: 'left',
@@ -519,7 +519,7 @@ const VERBS: Readonly<Record<CrowdEvent['type'], string>> = {
   suspect: 'became a suspect',
 };
 
-function describeCrowd(crowd: CrowdEvent, now: number): string[] {
+function describeCrowd(crowd: BulkChangeEvent, now: number): string[] {
   const { type, time, until, isPartial } = crowd;
   const minutes = Math.ceil(Math.max(0, now - time) / 60_000) + 1;
   const others = crowd.count - 1;

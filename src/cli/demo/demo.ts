@@ -10,8 +10,8 @@ import {
   connect,
   type Discovery,
   type Instance,
+  type InstanceEvent,
   type MemberSummary,
-  type RollEvent,
 } from '../../client/index.js';
 import { describeRollout } from '../../format/expected-instances.js';
 import { place } from '../../format/names.js';
@@ -368,7 +368,7 @@ const WAIT_FOR_STEP_MS = 80;
 type StepTime = (id: string, step: Step['step'], now: number) => number | undefined;
 
 interface RollLogOptions {
-  readonly events: AsyncIterable<RollEvent>;
+  readonly events: AsyncIterable<InstanceEvent>;
   readonly stepTime: StepTime;
   readonly print: (line: string) => void;
 }
@@ -394,8 +394,8 @@ export async function logRoll({ events, stepTime, print }: RollLogOptions): Prom
   }
 }
 
-type Snapshot = Extract<RollEvent, { type: 'snapshot' }>;
-type Change = Exclude<RollEvent, Snapshot>;
+type Snapshot = Extract<InstanceEvent, { type: 'snapshot' }>;
+type Change = Exclude<InstanceEvent, Snapshot>;
 
 function toldIn(event: Change, stepTime: StepTime, now: number): string {
   const step = stepOf(event);

@@ -34,10 +34,10 @@ function unknownService(service: string, names: readonly string[] | undefined): 
   const near = describeNear(nearNames(service, names ?? []));
   const isNone = names?.length === 0;
   const empty = isNone ? ': no service is registered' : '';
-  const remedy = isNone
+  const hint = isNone
     ? `register one with \`rollcall register ${service} -- COMMAND\``
     : 'list them with `rollcall services`; a new one is there once its first server has registered';
-  return new Failure(`no service '${service}'${empty}${near}`, remedy);
+  return new Failure(`no service '${service}'${empty}${near}`, hint);
 }
 
 /** `known`: ids of the service besides those on the roll, as from its record; none: nobody has left it. */
@@ -54,8 +54,8 @@ export async function noSuchInstance(
   const near = nearNames(id, ids).map((name) => `${service}/${name}`);
   const message = `no instance ${service}/${id}${describeNear(near)}`;
   const left = known.length === 0 ? '' : `, and who left with \`rollcall why ${service}\``;
-  const remedy = `list them with \`rollcall instances ${service}\`${left}`;
-  return new Failure(message, remedy);
+  const hint = `list them with \`rollcall instances ${service}\`${left}`;
+  return new Failure(message, hint);
 }
 
 /** On stderr, after an empty list: is it the name that is wrong? */
@@ -126,6 +126,6 @@ export async function noSuchNamespace(
   const names = found?.map(({ name }) => name);
   if (names === undefined || names.includes(wanted)) return undefined;
   const message = `there is no namespace "${wanted}"${describeNear(nearNames(wanted, names))}`;
-  const remedy = 'see `rollcall namespace list`, or make it with `rollcall namespace create`';
-  return new Failure(message, remedy);
+  const hint = 'see `rollcall namespace list`, or make it with `rollcall namespace create`';
+  return new Failure(message, hint);
 }

@@ -394,8 +394,8 @@ class ZooKeeperTree {
     await this.#unlessGone(this.#connection.ask(SYNC, (writer) => writer.text(top)));
     const isThere = await this.#unlessGone(this.#ask(GET_DATA, top));
     if (isThere === undefined) {
-      const remedy = 'check the path behind the address';
-      throw new Failure(`ZooKeeper has no node ${top}`, remedy);
+      const hint = 'check the path behind the address';
+      throw new Failure(`ZooKeeper has no node ${top}`, hint);
     }
     yield* this.#readAll([top]);
   }

@@ -129,7 +129,7 @@ async function serveUntilStopped(
     logger.error({ event: 'member.failed', err: failure }, 'the member has failed and stops');
     process.exit(EXIT.failure);
   }
-  printFailure(known.message, known.remedy);
+  printFailure(known.message, known.hint);
   process.exit(known.code);
 }
 

@@ -24,7 +24,7 @@ export function startFailure(error: unknown, places: Places): unknown {
   switch (code) {
     case 'ENOSPC':
     case 'EROFS':
-      return failure(`${places.dataDir}: ${message}`, causeOf(code, message)!.remedy);
+      return failure(`${places.dataDir}: ${message}`, causeOf(code, message)!.hint);
     case 'EBUSY':
       return failure(message, 'stop it, or give this member a directory of its own with --data');
     case 'EACCES':
@@ -62,13 +62,13 @@ export function startFailure(error: unknown, places: Places): unknown {
   }
 }
 
-function failure(message: string, remedy: string): Exit {
-  return new Failure(message, remedy);
+function failure(message: string, hint: string): Exit {
+  return new Failure(message, hint);
 }
 
 /** Supervisors are to leave it at that. */
-function barred(message: string, remedy: string): Exit {
-  return new Exit(EXIT.barred, message, remedy);
+function barred(message: string, hint: string): Exit {
+  return new Exit(EXIT.barred, message, hint);
 }
 
 function codeOf(error: unknown): string | undefined {
@@ -89,8 +89,8 @@ function listenFailure(text: string, places: Places): Exit {
   const { name, listen: address } = found ?? { name: 'client', listen: 'the address' };
   const flag = `--${name}-port`;
   if (text.includes('EADDRINUSE')) {
-    const remedy = `end the process that listens there, or choose another port with ${flag}`;
-    return failure(`${address} is in use`, remedy);
+    const hint = `end the process that listens there, or choose another port with ${flag}`;
+    return failure(`${address} is in use`, hint);
   }
   if (text.includes('EACCES')) {
     return failure(
@@ -150,7 +150,7 @@ const FAULTS_OF_DISKS: ReadonlySet<string> = new Set(['EROFS', 'ENOSPC']);
 
 function because(code: string, text: string): Exit {
   const cause = FAULTS_OF_DISKS.has(code) ? causeOf(code, text) : undefined;
-  return new Failure(text, cause?.remedy ?? NAME_ANOTHER);
+  return new Failure(text, cause?.hint ?? NAME_ANOTHER);
 }
 
 /** undefined: nothing is there, or what is above is no folder, which the next step up tells. */

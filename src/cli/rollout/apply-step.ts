@@ -72,8 +72,8 @@ async function readBaseline(client: Client, served: Served, version: string): Pr
 function checkSame(service: string, { split }: Rollout, version: string): void {
   if (nameOf(split) === version) return;
   const message = `${service} has a rollout of ${nameOf(split)} under way, at ${split.weight} %`;
-  const remedy = `wait for its end, or take it back with \`rollcall rollout undo ${service}\``;
-  throw new Failure(message, remedy);
+  const hint = `wait for its end, or take it back with \`rollcall rollout undo ${service}\``;
+  throw new Failure(message, hint);
 }
 
 /** A version that comes again after it was taken back has others for its first users. */

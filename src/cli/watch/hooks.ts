@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { effectiveEndpoints } from '../../catalog/routing.js';
 import { RollList } from '../../catalog/service-view.js';
-import type { Client, Instance, RollEvent } from '../../client/index.js';
+import type { Client, Instance, InstanceEvent } from '../../client/index.js';
 import { describeDuration } from '../../format/units.js';
 import { systemTime } from '../../lib/time/system-clock.js';
 import { within } from '../../lib/time/timeout.js';
@@ -305,7 +305,7 @@ function describeProblem(error: unknown, timeoutMs: number): string {
 /** What it needs of a client. */
 export type Roll = Pick<Client, 'roll' | 'instances'>;
 
-type Movement = RollEvent & { readonly type: 'snapshot' | 'join' | 'change' | 'leave' };
+type Movement = InstanceEvent & { readonly type: 'snapshot' | 'join' | 'change' | 'leave' };
 
 export interface Change {
   readonly event: Movement;
@@ -352,7 +352,7 @@ export async function* changesOf(
 }
 
 /** Differences that were worked out after a gap are left to the list that follows them. */
-function isMovement(event: RollEvent): event is Movement {
+function isMovement(event: InstanceEvent): event is Movement {
   if (event.type === 'stale' || event.type === 'live') return false;
   return event.type === 'snapshot' || !event.marked;
 }

@@ -137,7 +137,7 @@ const ofOverrides: CallsOf<OfOverrides> = (questions) => {
     async undrain(service, id, options = {}) {
       checkOptions('admin act', options);
       const request = { service, id };
-      return (await questions.act(services.Catalog.LiftOverride, request, options)).revision;
+      return (await questions.act(services.Catalog.DeleteOverride, request, options)).revision;
     },
     async overrides(options = {}) {
       checkOptions('overrides', options);
@@ -175,7 +175,12 @@ const ofThePast: CallsOf<'departures' | 'audit' | 'forget'> = (questions) => ({
   },
   async forget(path, options = {}) {
     checkOptions('forget', options);
-    return questions.act(services.Tree.Forget, { path, value: options.value }, options, 'once');
+    return questions.act(
+      services.Tree.PurgeHistory,
+      { path, value: options.value },
+      options,
+      'once',
+    );
   },
 });
 
@@ -326,7 +331,7 @@ export async function readCalls(
 
 function figuresFrom({ requests, failures, medianMs, p99Ms, maxMs, times }: wire.CallsRow) {
   const clientErrors = times?.clientErrors ?? 0;
-  return { requests, failures, clientErrors, medianMs, p99Ms, maxMs } satisfies api.CallFigures;
+  return { requests, failures, clientErrors, medianMs, p99Ms, maxMs } satisfies api.CallStats;
 }
 
 /** Of millions of nodes. */
@@ -359,12 +364,12 @@ function diagnosisCalls(questions: Questions): api.Diagnosis {
     },
     async examine(options = {}) {
       checkOptions('examine', options);
-      return examinationFrom(await questions.read(services.Cluster.Examine, {}, options));
+      return examinationFrom(await questions.read(services.Cluster.Diagnose, {}, options));
     },
   };
 }
 
-function examinationFrom(found: wire.ExamineResponse): api.Examination {
+function examinationFrom(found: wire.DiagnoseResponse): api.MemberDiagnostics {
   return {
     runtime: found.runtime,
     system: found.system,
@@ -376,15 +381,19 @@ function examinationFrom(found: wire.ExamineResponse): api.Examination {
       heapMaxBytes: found.heapBytesMax,
       swappedBytes: found.swappedBytes,
     },
-    load: { average: found.loadAverage, processors: found.processors, heldUpMs: found.heldUpMs },
+    load: {
+      average: found.loadAverage,
+      processors: found.processors,
+      eventLoopLagMs: found.eventLoopLagMs,
+    },
     disk: {
       freeBytes: found.diskFreeBytes,
       totalBytes: found.diskBytes,
       writesMs: found.writesMs,
-      problem: found.writesProblem,
+      problem: found.writeError,
     },
     ways: found.ways as readonly api.Way[],
-    certificateProblem: found.certificateProblem,
+    certificateError: found.certificateError,
   };
 }
 
@@ -397,8 +406,8 @@ export function accessCalls(questions: Questions, namespace: string): api.Access
     options: api.AccessModeOptions = {},
   ): Promise<number> => {
     checkOptions(rule.kind === 'mode' ? 'setMode' : 'rule act', options);
-    const { acceptLosses, acceptStrangersAsMembers } = options;
-    const request = { rule, acceptLosses, acceptStrangersAsMembers };
+    const { allowDeregistrations, allowUnauthenticatedPeers } = options;
+    const request = { rule, allowDeregistrations, allowUnauthenticatedPeers };
     return (await questions.act(services.Access.SetRule, request, options)).revision;
   };
   return {
@@ -413,7 +422,7 @@ export function accessCalls(questions: Questions, namespace: string): api.Access
     async createToken(name, terms, options = {}) {
       checkObject('terms', terms);
       checkOptions('token', terms);
-      const { ttlMs, formerMs } = terms;
+      const { ttlMs, overlapMs } = terms;
       const roles = tokenRoles(terms);
       const problem = tokenProblem(String(name));
       if (problem !== undefined) throw new RollcallError('INVALID_ARGUMENT', `name: ${problem}`);
@@ -421,20 +430,20 @@ export function accessCalls(questions: Questions, namespace: string): api.Access
       const home = asNamespace(namespace || (await namespaceOfToken(questions, options)));
       const secret = randomBytes(SECRET_BYTES).toString('base64url');
       const hash = createHash('sha256').update(secret).digest('hex');
-      const endsAt = ttlMs === undefined ? 0 : Date.now() + ttlMs;
-      const formerEndsAt = formerMs === undefined ? 0 : Date.now() + formerMs;
-      await set({ kind: 'token', name, roles, hash, endsAt, ttlMs, formerEndsAt }, options);
+      const expiresAt = ttlMs === undefined ? 0 : Date.now() + ttlMs;
+      const previousExpiresAt = overlapMs === undefined ? 0 : Date.now() + overlapMs;
+      await set({ kind: 'token', name, roles, hash, expiresAt, ttlMs, previousExpiresAt }, options);
       return tokenText(home === '' ? name : `${home}/${name}`, secret);
     },
     async remove(kind, name, options = {}) {
       checkOptions('rule act', options);
-      const request = { kind, name, acceptLosses: options.acceptLosses };
+      const request = { kind, name, allowDeregistrations: options.allowDeregistrations };
       return (await questions.act(services.Access.RemoveRule, request, options, 'once')).revision;
     },
   };
 }
 
-function tokenRoles({ service, roles = [] }: api.TokenTerms): readonly string[] {
+function tokenRoles({ service, roles = [] }: api.TokenOptions): readonly string[] {
   if (service === undefined) return roles;
   check('service', typeof service === 'string', 'a string');
   check('roles', Array.isArray(roles), 'an array');
@@ -476,6 +485,6 @@ async function namespaceOfToken(
   return boundNamespace(found.identities) ?? '';
 }
 
-function ruleView({ hash, formerEndsAt, ...shown }: wire.AccessRule): api.AccessRuleView {
+function ruleView({ hash, previousExpiresAt, ...shown }: wire.AccessRule): api.AccessRuleView {
   return { ...shown, kind: shown.kind as RuleKind, mode: shown.mode as AccessMode | '' };
 }

@@ -6,13 +6,13 @@ import type { By, CallOptions, RevisionNumber } from './tree.js';
 export type { AccessMode, RuleKind, Verb } from '../../model/access.js';
 
 /** A rule of access. Fields that do not belong to its kind are empty. */
-export interface AccessRuleView extends Omit<AccessRule, 'hash' | 'formerEndsAt'> {
+export interface AccessRuleView extends Omit<AccessRule, 'hash' | 'previousExpiresAt'> {
   readonly kind: RuleKind;
   readonly mode: AccessMode | '';
 }
 
 /** Whether somebody may do something. */
-export interface AccessVerdict {
+export interface AccessDecision {
   readonly isAllowed: boolean;
   /** The rule that allows it, or the grant that would. */
   readonly why: string;
@@ -37,16 +37,16 @@ export interface RuleChange {
 /** Instances of a service that would leave the roll. */
 export type ServiceLoss = Loss;
 
-/** How rules are changed. What does harm that is not accepted here is refused with NEEDS_CONSENT. */
+/** How rules are changed. What does harm that is not accepted here is refused with CONFIRMATION_REQUIRED. */
 export interface RuleOptions extends CallOptions, By {
   /** More than 30 % of the instances of a service may leave the roll: `preview` says which. */
-  readonly acceptLosses?: boolean | undefined;
+  readonly allowDeregistrations?: boolean | undefined;
 }
 
 /** How rules are turned on and off. */
 export interface AccessModeOptions extends RuleOptions {
   /** Rules may be enforced although members let others join without a proof, and whoever joins may do everything. */
-  readonly acceptStrangersAsMembers?: boolean | undefined;
+  readonly allowUnauthenticatedPeers?: boolean | undefined;
 }
 
 /** Who may do what. */
@@ -64,9 +64,9 @@ export interface AccessAdmin {
     options?: RuleOptions,
   ): Promise<RevisionNumber>;
   /** Trusts the JWTs of an issuer: callers that show one have the identity "jwt:NAME:SUBJECT". */
-  setIssuer(name: string, terms: IssuerTerms, options?: RuleOptions): Promise<RevisionNumber>;
+  setIssuer(name: string, terms: IssuerOptions, options?: RuleOptions): Promise<RevisionNumber>;
   /** Makes a token and resolves with it; it cannot be read again. It replaces a token of the same name. */
-  createToken(name: string, terms: TokenTerms, options?: RuleOptions): Promise<string>;
+  createToken(name: string, terms: TokenOptions, options?: RuleOptions): Promise<string>;
   /** Removes a role, the roles of a holder, a token or an issuer. It counts at once, also for open connections. */
   remove(
     kind: Exclude<RuleKind, 'mode'>,
@@ -83,11 +83,11 @@ export interface AccessAdmin {
       readonly identities?: readonly string[] | undefined;
     },
     options?: CallOptions,
-  ): Promise<AccessVerdict>;
+  ): Promise<AccessDecision>;
 }
 
 /** What a new token allows, and how long. */
-export interface TokenTerms {
+export interface TokenOptions {
   /**
    * Gives the token the role `service:NAME`. It may register this service and no other, discover and
    * report on all services, and read and write `/config/NAME`, `/locks/NAME` and `/elections/NAME`.
@@ -98,11 +98,11 @@ export interface TokenTerms {
   /** Default: the token does not expire, even if the token that it replaces did. */
   readonly ttlMs?: number | undefined;
   /** How long the token that it replaces stays good beside it. Default: not at all. */
-  readonly formerMs?: number | undefined;
+  readonly overlapMs?: number | undefined;
 }
 
 /** An issuer whose JWTs the cluster trusts. */
-export interface IssuerTerms {
+export interface IssuerOptions {
   /** URL of the issuer, as its tokens name it (`iss`). */
   readonly issuer: string;
   /** The audience that its tokens must name (`aud`). */

@@ -183,7 +183,7 @@ export interface ForgetOptions extends CallOptions, By {
 }
 
 /** What `forget` did. */
-export type ForgetResult = wire.ForgetResponse;
+export type ForgetResult = wire.PurgeHistoryResponse;
 
 /** While another change of the members is under way, this one is tried again until `timeoutMs`. */
 export interface ChangeMemberOptions extends CallOptions, By {

@@ -27,11 +27,11 @@ export interface EjectionOptions {
   /** At most this per cent of the instances is ejected at once, or one. Default 10. */
   readonly maxPercent?: number | undefined;
   /** Success rates are compared only among at least so many instances. Default 5. */
-  readonly instancesMin?: number | undefined;
+  readonly minInstances?: number | undefined;
   /** Ejects when the success rate is this many standard deviations below the mean; 0: never. Default 1.9. */
   readonly deviations?: number | undefined;
   /** An instance with fewer requests since the last comparison is not compared. Default 100. */
-  readonly requestsMin?: number | undefined;
+  readonly minRequests?: number | undefined;
   /** Ejects when this per cent of its requests failed; 0 (default): never. */
   readonly failurePercent?: number | undefined;
 }
@@ -43,7 +43,7 @@ export interface BreakerOptions {
   /** Length of the sliding window in which calls are counted. Default 10000. */
   readonly windowMs?: number | undefined;
   /** Rates count only with at least so many calls in the window. Default 20. */
-  readonly callsMin?: number | undefined;
+  readonly minCalls?: number | undefined;
   /** Opens when this per cent of the calls failed. Default 50. */
   readonly failurePercent?: number | undefined;
   /** Calls that take longer are slow. Default: no call is slow. */
@@ -53,7 +53,7 @@ export interface BreakerOptions {
   /** How long it stays open the first time; twice as long each further time, with jitter. Default 5000. */
   readonly openMs?: number | undefined;
   /** Longest time. Default 300000. */
-  readonly openMaxMs?: number | undefined;
+  readonly maxOpenMs?: number | undefined;
   /** How many test calls may run at once while it is half open; as many successes close it. Default 3. */
   readonly probes?: number | undefined;
 }
@@ -61,19 +61,19 @@ export interface BreakerOptions {
 /** Limits of requests under way. Requests beyond them fail with OVERLOADED at once. */
 export interface LimitOptions {
   /** Requests under way to one instance. Default 1024. */
-  readonly requestsMax?: number | undefined;
+  readonly maxRequests?: number | undefined;
   /** Requests under way to the service. Default 16384. */
-  readonly serviceRequestsMax?: number | undefined;
+  readonly maxServiceRequests?: number | undefined;
 }
 
 /** How `run` retries. */
 export interface RetryOptions {
   /** Attempts per call, the first included; refused connections do not count, up to ten in all. 1: no retries. Default 3. */
-  readonly attemptsMax?: number | undefined;
+  readonly maxAttempts?: number | undefined;
   /** Retries allowed, in per cent of the calls of the last ten seconds. Default 20. */
   readonly budgetPercent?: number | undefined;
   /** Retries a second that are always allowed. Default 3. */
-  readonly retriesMin?: number | undefined;
+  readonly minRetries?: number | undefined;
 }
 
 /** How instances are chosen, besides the policy. `false` turns a part off. */

@@ -9,7 +9,7 @@ export interface CallsOptions extends CallOptions {
 }
 
 /** Of some calls that have ended. Those that their caller cancelled are left out. */
-export interface CallFigures {
+export interface CallStats {
   /** Retries count as requests of their own. */
   readonly requests: number;
   readonly failures: number;
@@ -24,27 +24,27 @@ export interface CallFigures {
 }
 
 /** Of the calls to a service. */
-export interface ServiceCalls extends CallFigures {
+export interface ServiceCalls extends CallStats {
   readonly service: string;
   /** That reported in the minute in which most did. */
   readonly callers: number;
 }
 
 /** Of the calls to an instance. */
-export interface InstanceCalls extends CallFigures {
+export interface InstanceCalls extends CallStats {
   /** Empty: of several that their callers, or the members, do not tell apart. */
   readonly id: string;
 }
 
 /** Of the calls to a service that ended in one minute. */
-export interface MinuteCalls extends CallFigures {
+export interface MinuteCalls extends CallStats {
   /** When it began, milliseconds since 1970. */
   readonly time: number;
   readonly callers: number;
 }
 
 /** Answers that callers got, and those among them that were failures. */
-export type SideFigures = SplitReport['old'];
+export type VersionStats = SplitReport['old'];
 
 /** How the two versions of a split service fare, by the word of one identity. */
 export type SplitCalls = SplitReport;

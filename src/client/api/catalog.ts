@@ -6,9 +6,9 @@ import type { RollcallError } from '../../model/errors.js';
 import type {
   Instance,
   InstanceFilter,
+  InstanceLeaveReason,
   InstanceSpec,
   InstanceState,
-  RollLeaveReason,
 } from '../../model/instance.js';
 import type { ServiceHealth } from '../../model/service-health.js';
 import type { ServiceSettingsView } from './admin.js';
@@ -19,9 +19,9 @@ import type {
   RegistrationDescription,
   RegistrationState,
 } from './describe.js';
-import type { CallOptions, HistoryName, RevisionNumber } from './tree.js';
+import type { CallOptions, ClusterEpoch, RevisionNumber } from './tree.js';
 
-export type { InstanceFilter, RollLeaveReason };
+export type { InstanceFilter, InstanceLeaveReason };
 
 /** Anything that listens, as `http.Server` does. */
 export interface ServerLike {
@@ -120,16 +120,16 @@ export interface InstanceList {
   readonly instances: readonly Instance[];
   readonly revision: RevisionNumber;
   /** Changes when another cluster took the place of the former one, or when the cluster was recovered. */
-  readonly history?: HistoryName | undefined;
+  readonly history?: ClusterEpoch | undefined;
 }
 
 /** Options of `roll`. */
-export interface RollOptions {
+export interface WatchInstancesOptions {
   readonly filter?: InstanceFilter | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
-interface RollEventBase {
+interface InstanceEventBase {
   /** Milliseconds since 1970, this process's clock. */
   readonly time: number;
   readonly revision: RevisionNumber;
@@ -142,26 +142,26 @@ interface RollEventBase {
  * After a gap the differences come first, marked, then the whole list, marked. In every other case
  * events are exactly the changes of the log.
  */
-export type RollEvent =
-  | (RollEventBase & {
+export type InstanceEvent =
+  | (InstanceEventBase & {
       readonly type: 'snapshot';
       readonly instances: readonly Instance[];
       readonly marked: boolean;
-      readonly history?: HistoryName | undefined;
+      readonly history?: ClusterEpoch | undefined;
     })
-  | (RollEventBase & {
+  | (InstanceEventBase & {
       readonly type: 'join' | 'change';
       readonly instance: Instance;
       readonly marked: boolean;
     })
-  | (RollEventBase & {
+  | (InstanceEventBase & {
       readonly type: 'leave';
       readonly instance: Instance;
-      readonly reason: RollLeaveReason;
+      readonly reason: InstanceLeaveReason;
       readonly marked: boolean;
     })
-  | (RollEventBase & { readonly type: 'stale'; readonly ageMs: number })
-  | (RollEventBase & { readonly type: 'live' });
+  | (InstanceEventBase & { readonly type: 'stale'; readonly ageMs: number })
+  | (InstanceEventBase & { readonly type: 'live' });
 
 /** An immutable view of a service. */
 export interface InstanceSet extends InstanceList {

@@ -45,7 +45,7 @@ export interface ClientOptions {
    * Folder for the last known instances of each discovered service, so that this process can start while no member
    * answers: `docs/guides/static-stability.md`. Use one folder for each cluster. Default: none.
    */
-  readonly savedRolls?: string | undefined;
+  readonly cacheDir?: string | undefined;
   /** Told of trouble in the background. Default: none. */
   readonly logger?: ClientLogger | undefined;
   /** Aborting it closes the client. */
@@ -119,7 +119,7 @@ export interface Client extends Tree, AsyncDisposable {
    */
   calls(service?: string, options?: CallsOptions): Promise<Calls>;
   /** Every join, change and leave, in the order of their revisions. */
-  roll(service: string, options?: roll.RollOptions): AsyncIterable<roll.RollEvent>;
+  roll(service: string, options?: roll.WatchInstancesOptions): AsyncIterable<roll.InstanceEvent>;
 
   /** The text of a node, kept current: configuration that changes while the program runs. */
   value(path: string): Value<string>;

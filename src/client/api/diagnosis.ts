@@ -1,20 +1,20 @@
 /** What each member says of the past and of itself. Types only. */
 import type * as wire from '../../gen/index.js';
 import type { ClusterEvent } from '../../model/cluster-events.js';
-import type { Examination } from '../../model/diagnostics.js';
+import type { MemberDiagnostics } from '../../model/diagnostics.js';
 import type { Caller, CallerState } from '../../model/subscribers.js';
 import type { MemberCallOptions } from './tree.js';
 
 export type {
+  BulkChangeEvent,
   ClusterEvent,
-  CrowdEvent,
   LeaderEvent,
   LogLineEvent,
   Movement,
   Share,
   Trait,
 } from '../../model/cluster-events.js';
-export type { Examination, LargeNode, SlowRequest, Way } from '../../model/diagnostics.js';
+export type { LargeNode, MemberDiagnostics, SlowRequest, Way } from '../../model/diagnostics.js';
 export type { Caller, CallerState } from '../../model/subscribers.js';
 
 /** Of requests that took long. */
@@ -74,5 +74,5 @@ export interface Diagnosis {
   /** The member walks over the whole tree, which takes it a second for a million nodes. */
   largestNodes(options?: LargestNodesOptions): Promise<LargestNodes>;
   /** Its process, its machine and its way to the other members. It writes a little to its disk, and takes up to two seconds. */
-  examine(options?: MemberCallOptions): Promise<Examination>;
+  examine(options?: MemberCallOptions): Promise<MemberDiagnostics>;
 }

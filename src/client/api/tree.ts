@@ -1,7 +1,7 @@
 /** Calls on nodes and watches over them: what the client and its sessions share. Types only. */
 
 import type { NodeChange } from '../../catalog/service-view.js';
-import type { ValueEnd as End, PastValue as Past } from '../../gen/index.js';
+import type { Replacement as End, NodeVersion as Past } from '../../gen/index.js';
 import type { RollcallError } from '../../model/errors.js';
 import type { AclEntry, NodeKind, NodeStat, TreeNode } from '../../model/node.js';
 
@@ -15,7 +15,7 @@ export type RevisionNumber = number;
  * Whose revisions those are: one word for a cluster from its founding, or its last recovery, on. Revisions of two
  * histories are never to be compared. Unset or empty when the members are too old to say.
  */
-export type HistoryName = string;
+export type ClusterEpoch = string;
 
 /** `session` reads are local, and never behind what this session has seen. */
 export type Consistency = 'linearizable' | 'session';
@@ -113,10 +113,10 @@ export interface AclResult extends SetResult {
 }
 
 /** A value that a node has, or had until another took its place or the node went. */
-export type PastValue = Past;
+export type NodeVersion = Past;
 
 /** How a value ended. */
-export type ValueEnd = End;
+export type Replacement = End;
 
 /** Options of `transact`. */
 export interface TransactOptions extends CallOptions, By {
@@ -193,7 +193,7 @@ export interface Tree {
    * What stands at a path and stood there, the latest first; it outlives the node. Kept is what stood for ten seconds or was ended by
    * somebody else: at most 20 values and 256 KiB of a path, none of ephemeral, sequential and ttl nodes, nor of services.
    */
-  history(path: string, options?: CallOptions): Promise<readonly PastValue[]>;
+  history(path: string, options?: CallOptions): Promise<readonly NodeVersion[]>;
   transact(build: (t: Transaction) => void, options?: TransactOptions): Promise<TransactionResult>;
   watch(path: string, options?: WatchOptions): Watch;
 }
@@ -225,7 +225,7 @@ export type WatchEvent =
       readonly revision: RevisionNumber;
       readonly nodes: readonly TreeNode[];
       readonly marked: boolean;
-      readonly history?: HistoryName | undefined;
+      readonly history?: ClusterEpoch | undefined;
     }
   /** All changes of one revision; in order, none missed or repeated. */
   | {

@@ -130,7 +130,7 @@ export class TreeCalls implements api.Tree {
     return this.#call('acl', make, options).catch(unless('NO_NODE'));
   }
 
-  history(path: string, options: api.CallOptions = {}): Promise<readonly api.PastValue[]> {
+  history(path: string, options: api.CallOptions = {}): Promise<readonly api.NodeVersion[]> {
     const make = () => {
       const history = { path: this.#root.full(path), ...readTerms(options, this.#seen) };
       return plan({
@@ -316,7 +316,7 @@ function readDelete(response: OperationResponse, recursive: boolean): api.TreeDe
   return { revision, nodes: recursive ? (response.delete?.nodes ?? 0) : 1 };
 }
 
-function readHistory(response: OperationResponse): readonly api.PastValue[] {
+function readHistory(response: OperationResponse): readonly api.NodeVersion[] {
   const { values } = plainOf(answered(response, response.history));
   return values.map((value) => ({ ...value, data: Buffer.from(value.data) }));
 }

@@ -88,7 +88,11 @@ export class UnaryCalls {
   ): Promise<Answered<Response>> {
     const name = method.path.slice(method.path.lastIndexOf('/') + 1);
     const passed = { member, method: name, request: method.requestSerialize(request) };
-    const question = { method: services.Cluster.AskMember, request: passed, kind: 'read' } as const;
+    const question = {
+      method: services.Cluster.ForwardToMember,
+      request: passed,
+      kind: 'read',
+    } as const;
     // It gives the other half of this time.
     const terms = { ...question, memberMsMax: 2 * memberMsMax };
     const { answer, endpoint } = await this.ask(terms, { ...options, member: undefined });

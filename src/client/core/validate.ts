@@ -79,7 +79,7 @@ export function checkState(state: unknown): void {
 export function checkFollowed(
   call: 'discover' | 'roll',
   service: unknown,
-  options: api.RollOptions,
+  options: api.WatchInstancesOptions,
 ): void {
   checkOptions(call, options);
   checkName('service', service);
@@ -124,7 +124,7 @@ export function invalid(message: string): RollcallError {
 
 const CALL: NamesOf<api.CallOptions> = { signal: true, timeoutMs: true, consistency: true };
 const BY: NamesOf<api.By> = { who: true, reason: true };
-const RULE: NamesOf<api.RuleOptions> = { ...CALL, ...BY, acceptLosses: true };
+const RULE: NamesOf<api.RuleOptions> = { ...CALL, ...BY, allowDeregistrations: true };
 
 const MEMBER: NamesOf<api.MemberCallOptions> = { ...CALL, endpoint: true, member: true };
 const VERSION: NamesOf<api.VersionOptions> = { ...CALL, version: true };
@@ -164,7 +164,7 @@ const NAMES = {
     tls: TLS,
     token: true,
     insecure: true,
-    savedRolls: true,
+    cacheDir: true,
     logger: true,
     signal: true,
   } satisfies NamesOf<api.ClientOptions>,
@@ -222,7 +222,7 @@ const NAMES = {
     balancing: BALANCING,
     signal: true,
   } satisfies NamesOf<api.DiscoverOptions>,
-  roll: { filter: FILTER, signal: true } satisfies NamesOf<api.RollOptions>,
+  roll: { filter: FILTER, signal: true } satisfies NamesOf<api.WatchInstancesOptions>,
   status: MEMBER,
   members: MEMBER,
   'discovery.ready': { ...CALL, min: true },
@@ -249,7 +249,7 @@ const NAMES = {
   'admin read': CALL,
   'admin act': { ...CALL, ...BY },
   'rule act': RULE,
-  setMode: { ...RULE, acceptStrangersAsMembers: true } satisfies NamesOf<api.AccessModeOptions>,
+  setMode: { ...RULE, allowUnauthenticatedPeers: true } satisfies NamesOf<api.AccessModeOptions>,
   events: { ...MEMBER, since: true, instance: true } satisfies NamesOf<api.EventsOptions>,
   slowRequests: { ...MEMBER, since: true } satisfies NamesOf<api.SlowRequestsOptions>,
   calls: { ...CALL, minutes: true } satisfies NamesOf<api.CallsOptions>,
@@ -276,12 +276,12 @@ const NAMES = {
     service: true,
     roles: true,
     ttlMs: true,
-    formerMs: true,
-  } satisfies NamesOf<api.TokenTerms>,
+    overlapMs: true,
+  } satisfies NamesOf<api.TokenOptions>,
   'rule change': {
     ...{ kind: true, name: true, mode: true, grants: true, roles: true, removed: true },
   } satisfies NamesOf<api.RuleChange>,
-  issuer: { issuer: true, audience: true, keys: true } satisfies NamesOf<api.IssuerTerms>,
+  issuer: { issuer: true, audience: true, keys: true } satisfies NamesOf<api.IssuerOptions>,
   explain: { verb: true, path: true, identities: true },
 } as const;
 

@@ -457,9 +457,9 @@ export class Feed {
   }
 
   #snapshot(snapshot: wire.Snapshot): api.WatchEvent[] {
-    const { nodes, revision, complete, marked, restarted, otherHistory } = snapshot;
+    const { nodes, revision, complete, marked, restarted, epochChanged } = snapshot;
     // The cluster never was where this watch wants to go on: waiting for that would be silence, maybe for ever.
-    if (otherHistory) this.startOver();
+    if (epochChanged) this.startOver();
     if (this.#scan === undefined || this.#scan.isComplete || restarted) {
       this.#scan = { nodes: new Map(), wasChanged: false, isComplete: false, marked: false };
     }

@@ -47,7 +47,7 @@ export interface BalancingHost {
 
 /** Instances that turn a call away before it is given up. */
 const REFUSALS_MAX = 16;
-const NO_RETRY = { attemptsMax: 1, budgetPercent: 0, retriesMin: 0 };
+const NO_RETRY = { maxAttempts: 1, budgetPercent: 0, minRetries: 0 };
 const ANY: api.PickOptions = {};
 /** The weight of a split is a percentage with two decimals. */
 const SHARES = 10_000;
@@ -204,8 +204,8 @@ export class Balancing {
   }
 
   /** Of a call, the first among them. */
-  get attemptsMax(): number {
-    return (this.#terms.retry ?? NO_RETRY).attemptsMax;
+  get maxAttempts(): number {
+    return (this.#terms.retry ?? NO_RETRY).maxAttempts;
   }
 
   /** An answer that came fast because it is an error must not draw more calls. */

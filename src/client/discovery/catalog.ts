@@ -151,8 +151,8 @@ async function readPages<Page extends { readonly nextAfter: string }>(
 export function followRoll(
   host: { readonly time: Time; watch(path: string, signal: AbortSignal): TreeWatch },
   service: string,
-  { filter, signal }: api.RollOptions,
-): AsyncIterable<api.RollEvent> {
+  { filter, signal }: api.WatchInstancesOptions,
+): AsyncIterable<api.InstanceEvent> {
   return reader(async function* (over) {
     const view = new RollView(filter);
     for await (const event of host.watch(servicePath(service), over)) {
@@ -162,7 +162,11 @@ export function followRoll(
 }
 
 /** After a gap: what differs, marked, and then the whole list, marked. */
-export function rollEvents(view: RollView, event: api.WatchEvent, time: number): api.RollEvent[] {
+export function rollEvents(
+  view: RollView,
+  event: api.WatchEvent,
+  time: number,
+): api.InstanceEvent[] {
   switch (event.type) {
     case 'snapshot': {
       const { revision, marked, history } = event;
@@ -183,7 +187,7 @@ export function rollEvents(view: RollView, event: api.WatchEvent, time: number):
 }
 
 /** Of one revision: the last says nothing of others. */
-function withMore(changes: readonly RollChange[], time: number): api.RollEvent[] {
+function withMore(changes: readonly RollChange[], time: number): api.InstanceEvent[] {
   return changes.map((change, i) => {
     const event = { ...change, time, marked: false };
     return i === changes.length - 1 ? event : { ...event, more: true };

@@ -131,11 +131,11 @@ export class ServiceDiscovery implements api.Discovery {
 
   run<T>(fn: RunFunction<T>, options?: api.RunOptions<T>): Promise<T> {
     const { time } = this.#host;
-    const { attemptsMax } = this.#balancing;
+    const { maxAttempts } = this.#balancing;
     const acquire = (wanted: api.AcquireOptions): api.Picked => this.acquire(wanted);
     const sharing = ({ address, port }: Instance): readonly string[] =>
       this.instances.filter((it) => it.address === address && it.port === port).map(({ id }) => id);
-    return runPicked({ time, attemptsMax, acquire, sharing }, fn, options);
+    return runPicked({ time, maxAttempts, acquire, sharing }, fn, options);
   }
 
   subscribe(listener: (set: api.InstanceSet) => void): Disposable {

@@ -29,7 +29,7 @@ export interface KeeperHost {
   readonly time: Time;
   readonly log: api.ClientLogger;
   /** To which this client belongs; empty: it is not known yet. */
-  history(): api.HistoryName;
+  history(): api.ClusterEpoch;
 }
 
 const WRITE_EVERY_MS = 5_000;
@@ -397,7 +397,7 @@ function rollOf(facts: JsonObject, instances: readonly Instance[]): SavedRoll | 
 }
 
 /** Older files name the cluster alone: none of those had ever been recovered. */
-function historyOf({ clusterId, history }: JsonObject): api.HistoryName | undefined {
+function historyOf({ clusterId, history }: JsonObject): api.ClusterEpoch | undefined {
   const cluster = textOf(clusterId);
   if (history !== undefined || cluster === undefined) return textOf(history);
   return cluster === '' ? '' : historyToken(firstHistory(asClusterId(cluster)));

@@ -29,7 +29,7 @@ export type RunFunction<T> = (instance: Instance, context: RunContext) => Promis
 export interface RunHost {
   /** Counts the call, and takes what is repeated from the budget. */
   readonly acquire: (options: AcquireOptions) => Picked;
-  readonly attemptsMax: number;
+  readonly maxAttempts: number;
   readonly time: Time;
   /** Ids at the same address and port, its own included: who is refused by one is refused by all. */
   readonly sharing?: (instance: Instance) => readonly string[];
@@ -134,7 +134,7 @@ class Call<T> {
     const sharing = isRefused ? this.#host.sharing?.(instance) : undefined;
     this.#exclude.push(...(sharing ?? [instance.id]));
     const attempts = { made: attempt, refused: this.#refused };
-    if (wasLastAttempt(this.#host.attemptsMax, attempts) || this.#limit.signal.aborted)
+    if (wasLastAttempt(this.#host.maxAttempts, attempts) || this.#limit.signal.aborted)
       return undefined;
     const mayRepeat = this.#options.idempotent === true && (result === 'error' || isLimited);
     if (!mayRepeat && !isUnsent) return undefined;

@@ -124,9 +124,9 @@ export class Breaker {
   }
 
   #excess(nowMs: number): string | undefined {
-    const { callsMin, failurePercent, slowPercent } = this.#terms;
+    const { minCalls, failurePercent, slowPercent } = this.#terms;
     const calls = this.#counts.total(CALLS, nowMs);
-    if (calls < callsMin) return undefined;
+    if (calls < minCalls) return undefined;
     const failed = (this.#counts.total(FAILURES, nowMs) * 100) / calls;
     if (failed > 0 && failed >= failurePercent) return describeShare(failed, calls, 'failed');
     const slow = (this.#counts.total(SLOW, nowMs) * 100) / calls;
@@ -160,10 +160,10 @@ export class Breaker {
   // ---- Turning ----
 
   #open(reason: string, nowMs: number): BreakerChange {
-    const { openMs, openMaxMs } = this.#terms;
-    const wasClosedForLong = this.state === 'CLOSED' && nowMs - this.#closedAtMs >= openMaxMs;
+    const { openMs, maxOpenMs } = this.#terms;
+    const wasClosedForLong = this.state === 'CLOSED' && nowMs - this.#closedAtMs >= maxOpenMs;
     if (wasClosedForLong) this.#openings = 0;
-    const longestMs = Math.min(openMs * 2 ** this.#openings, openMaxMs);
+    const longestMs = Math.min(openMs * 2 ** this.#openings, maxOpenMs);
     this.#openings++;
     this.state = 'OPEN';
     this.#openUntilMs = nowMs + equalJitter(longestMs, this.#random);

@@ -173,7 +173,7 @@ export class Health {
   #isFull(active: number): boolean {
     const { limits } = this.#terms;
     if (limits === undefined) return false;
-    return active >= limits.requestsMax || this.#underWay >= limits.serviceRequestsMax;
+    return active >= limits.maxRequests || this.#underWay >= limits.maxServiceRequests;
   }
 
   // ---- Findings ----

@@ -155,8 +155,8 @@ export function outliers<T extends Counts>(
   tracks: readonly T[],
   terms: EjectionTerms,
 ): Verdict<T>[] {
-  const judged = tracks.filter(({ calls }) => calls >= terms.requestsMin);
-  if (judged.length < terms.instancesMin) return [];
+  const judged = tracks.filter(({ calls }) => calls >= terms.minRequests);
+  if (judged.length < terms.minInstances) return [];
   const least = leastSuccess(judged, terms.deviations);
   const found: Verdict<T>[] = [];
   for (const track of judged.sort((a, b) => successOf(a) - successOf(b))) {

@@ -7,7 +7,7 @@
 import type { RetryTerms } from '../balancers/config.js';
 import { SlidingCounts } from './window.js';
 
-type BudgetTerms = Pick<RetryTerms, 'budgetPercent' | 'retriesMin'>;
+type BudgetTerms = Pick<RetryTerms, 'budgetPercent' | 'minRetries'>;
 
 const WINDOW_MS = 10_000;
 const CALLS = 0;
@@ -18,7 +18,7 @@ export class RetryBudget {
   #terms: BudgetTerms;
   /** Retries here are those of the share, not those on top. */
   readonly #counts = new SlidingCounts(KINDS, WINDOW_MS);
-  /** Of those on top; refilled by `retriesMin` a second, up to one second's worth. */
+  /** Of those on top; refilled by `minRetries` a second, up to one second's worth. */
   #tokens: number;
   #filledAtMs: number | undefined;
 
@@ -52,13 +52,13 @@ export class RetryBudget {
 
   #refill(nowMs: number): void {
     const passedMs = Math.max(0, nowMs - (this.#filledAtMs ?? nowMs));
-    const gained = (passedMs * this.#terms.retriesMin) / 1000;
+    const gained = (passedMs * this.#terms.minRetries) / 1000;
     this.#tokens = Math.min(this.#tokens + gained, burst(this.#terms));
     this.#filledAtMs = Math.max(nowMs, this.#filledAtMs ?? nowMs);
   }
 }
 
 /** A rate below one a second still comes to a whole retry. */
-function burst({ retriesMin }: BudgetTerms): number {
-  return retriesMin > 0 ? Math.max(1, retriesMin) : 0;
+function burst({ minRetries }: BudgetTerms): number {
+  return minRetries > 0 ? Math.max(1, minRetries) : 0;
 }

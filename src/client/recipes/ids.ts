@@ -183,8 +183,8 @@ class Makers {
   async #claim({ maker, node }: FreeNumber, safeMs: number) {
     const { client } = this.#host;
     const history = this.#history;
-    const formerMs = node === undefined ? 0 : promisedIn(node).until;
-    const fromMs = Math.max(this.nowMs(), formerMs + 1, safeMs);
+    const overlapMs = node === undefined ? 0 : promisedIn(node).until;
+    const fromMs = Math.max(this.nowMs(), overlapMs + 1, safeMs);
     if (fromMs < this.#host.epochMs)
       throw new RollcallError(
         'UNAVAILABLE',

@@ -142,14 +142,14 @@ class ServiceRoll {
 }
 
 /** As grpc-js has it, and the instance beside it for balancers that look: weight, zone, tags. */
-export interface RollEndpoint {
+export interface ServiceEndpoint {
   readonly addresses: { readonly host: string; readonly port: number }[];
   readonly instance: Instance;
 }
 
 /** In the terms of grpc-js, as far as its generations agree. */
 export interface Result {
-  readonly endpoints: RollEndpoint[];
+  readonly endpoints: ServiceEndpoint[];
   readonly config: ServiceConfig;
   readonly note: string;
 }
@@ -187,7 +187,7 @@ function findingOf(
   return { instances, routed, note };
 }
 
-export function endpointOf(instance: Instance): RollEndpoint {
+export function endpointOf(instance: Instance): ServiceEndpoint {
   return { addresses: [{ host: instance.address, port: instance.port }], instance };
 }
 

@@ -29,7 +29,7 @@ export interface DispatcherOptions {
   /** Which answers count against an instance; default: 500 and above. */
   readonly isFailure?: ((statusCode: number) => boolean) | undefined;
   /** Attempts in all of what may be sent again. Default 3. */
-  readonly attemptsMax?: number | undefined;
+  readonly maxAttempts?: number | undefined;
   /**
    * For the head of an answer: an instance that takes longer has failed, and what may be done twice is sent elsewhere.
    * Default: undici's `headersTimeout` ends the request.
@@ -42,7 +42,7 @@ export interface DispatcherOptions {
 const NAMES: NamesOf<DispatcherOptions> = {
   pick: true,
   isFailure: true,
-  attemptsMax: true,
+  maxAttempts: true,
   attemptTimeoutMs: true,
   pool: true,
 };
@@ -50,7 +50,7 @@ const ATTEMPTS_MAX = 3;
 const CONNECT_TIMEOUT_MS = 2_000;
 const SERVICE_HOST = /^https?:\/\/([^/:]+)\.rollcall(?::\d+)?\/?$/i;
 /** A Dispatcher over a service or a client's services. Closing it closes its sockets, not the view it was given. */
-export class RollDispatcher extends Dispatcher {
+export class ServiceDispatcher extends Dispatcher {
   readonly #source: Client | Discovery;
   readonly #options: DispatcherOptions;
   readonly #services = new Recent<string, ServicePools>(DISPATCHER_SERVICES_MAX);
@@ -91,11 +91,11 @@ export class RollDispatcher extends Dispatcher {
   }
 
   #dispatchTo(name: string, request: Request, handler: Dispatcher.DispatchHandler): boolean {
-    const { pick, isFailure, attemptsMax = ATTEMPTS_MAX } = this.#options;
+    const { pick, isFailure, maxAttempts = ATTEMPTS_MAX } = this.#options;
     const { attemptTimeoutMs } = this.#options;
     const service = this.#serviceFor(name);
     if (service instanceof Error) return refuse(handler, service);
-    const host = { service, attemptsMax, attemptTimeoutMs, isFailure };
+    const host = { service, maxAttempts, attemptTimeoutMs, isFailure };
     const exchange = new Exchange(host, { request, handler, pick: pick?.(request) ?? {} });
     exchange.begin();
     if (service.isKnown) return exchange.send();
@@ -169,9 +169,9 @@ export class RollDispatcher extends Dispatcher {
 export function createDispatcher(
   source: Client | Discovery,
   options: DispatcherOptions = {},
-): RollDispatcher {
+): ServiceDispatcher {
   checkNames('createDispatcher', options, NAMES);
-  return new RollDispatcher(source, options);
+  return new ServiceDispatcher(source, options);
 }
 
 /** Node's own `fetch` obeys `http_proxy` and its like only when told to. */
@@ -225,7 +225,7 @@ type Headers = Parameters<NonNullable<Handler['onResponseStart']>>[2];
 
 interface ExchangeHost {
   readonly service: ServicePools;
-  readonly attemptsMax: number;
+  readonly maxAttempts: number;
   readonly attemptTimeoutMs: number | undefined;
   readonly isFailure: ((statusCode: number) => boolean) | undefined;
 }
@@ -312,13 +312,13 @@ class Exchange {
   /** The failure says more than "nothing left to pick". */
   #onFailed(failed: Failed): void {
     this.control.follow(undefined);
-    const { attemptsMax, attemptTimeoutMs } = this.#host;
+    const { maxAttempts, attemptTimeoutMs } = this.#host;
     const made = this.#tried.length;
     const hasOwnTime = attemptTimeoutMs !== undefined;
     // Longer each time.
     const pauseMs = limitIn(failed.error) === undefined ? 0 : LIMITED_PAUSE_MS * made;
     if (!failed.isSent && pauseMs === 0) this.#refused++;
-    const isLast = wasLastAttempt(attemptsMax, { made, refused: this.#refused });
+    const isLast = wasLastAttempt(maxAttempts, { made, refused: this.#refused });
     if (isLast || !maySendAgain(this.#ask.request, failed, hasOwnTime))
       return this.fail(failed.error);
     if (pauseMs > 0) setTimeout(() => this.#sendAgain(failed), pauseMs);

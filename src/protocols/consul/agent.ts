@@ -41,14 +41,14 @@ const REGISTER: typeof CATALOG.Register = {
  * What was registered at this member with a check, by who and where it is: a service that was silent for too long has left the roll, and
  * says only that it lives when it comes back. The oldest go first.
  */
-const registeredAt = madeOnce((_: Backing) => new Map<string, Messages['KeepRequest']>());
+const registeredAt = madeOnce((_: Backing) => new Map<string, Messages['RegisterTtlRequest']>());
 
 function keyOf(asked: Asked, id: string): string {
   const { identities, namespace } = partyOf(asked);
   return JSON.stringify([namespace, shownBy(identities), id]);
 }
 
-function remember(asked: Asked, backing: Backing, message: Messages['KeepRequest']): void {
+function remember(asked: Asked, backing: Backing, message: Messages['RegisterTtlRequest']): void {
   const known = registeredAt(backing);
   const key = keyOf(asked, message.id);
   known.delete(key);
@@ -64,7 +64,7 @@ function callerOf(asked: Asked): KeptCaller {
 async function keep(
   asked: Asked,
   { kept }: Backing,
-  message: Messages['KeepRequest'],
+  message: Messages['RegisterTtlRequest'],
 ): Promise<void> {
   await kept.keep(message, { ...callerOf(asked), checks: delegatedChecks(ownOf(message)!) });
 }
@@ -80,7 +80,7 @@ async function register(asked: Asked, backing: Backing, reach: Reach): Promise<A
   const stated = { ...said, address, state: stateNumber(said.state), takeover: true };
   if (ttlMs === undefined) await registerForGood(stated, asked, backing);
   else {
-    const message = fromJson('KeepRequest', { ...stated, ttlMs, label: 'consul' });
+    const message = fromJson('RegisterTtlRequest', { ...stated, ttlMs, label: 'consul' });
     await keep(asked, backing, message);
     remember(asked, backing, message);
   }

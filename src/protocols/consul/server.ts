@@ -24,7 +24,7 @@ const ELSEWHERE: readonly GuestRoute[] = ['/v1/kv/*', '/v1/session/*', '/v1/txn'
       throw new RollcallError(
         'UNIMPLEMENTED',
         "this door has Consul's services, but neither its keys nor its sessions: for values and locks use ZooKeeper's protocol " +
-          '(--zookeeper), the SDK, or /api/v1/values at the HTTP port (docs/reference/http.md)',
+          '(--zookeeper), the SDK, or /api/v1/nodes at the HTTP port (docs/reference/http.md)',
       );
     },
   })),

@@ -109,7 +109,7 @@ function placeOf({ names }: Asked) {
 export async function register(asked: Asked, { kept }: Backing): Promise<Answer> {
   const said = registrationIn(asked.names.app!, instanceIn(await asked.text()));
   const message = { ...said, state: stateNumber(said.state), label: 'eureka', takeover: true };
-  await kept.keep(fromJson('KeepRequest', message), callerOf(asked));
+  await kept.keep(fromJson('RegisterTtlRequest', message), callerOf(asked));
   return { status: 204 };
 }
 

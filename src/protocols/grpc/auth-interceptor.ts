@@ -37,7 +37,7 @@ export function named(handler: AnyHandler, context: GrpcContext): AnyHandler {
   const answer = (found: Bearer | RollcallError, call: AnyCall, reply?: AnyReply): unknown => {
     if (found instanceof RollcallError) return refuse(found, call, reply);
     call.prove(found.identity);
-    if (reply === undefined && found.endsAt > 0) endWith(found.endsAt, call, context);
+    if (reply === undefined && found.expiresAt > 0) endWith(found.expiresAt, call, context);
     if (reply === undefined && found.identity.startsWith(TOKEN)) endWhenReplaced(call, context);
     return begin(call, reply);
   };
@@ -60,14 +60,14 @@ const CROWDED =
   'this member is nearly full, and you have the most connections: use fewer, or try another member';
 
 /** A stream lasts no longer than the token that opened it: its client comes again with a newer one. */
-function endWith(endsAt: number, call: AnyCall, { ports }: GrpcContext): void {
+function endWith(expiresAt: number, call: AnyCall, { ports }: GrpcContext): void {
   let cancel: Cancel;
   const end = (): void => {
     const error = new RollcallError('UNAUTHENTICATED', 'the token of this stream has ended');
     call.emit('error', callStatus(error));
   };
   const wait = (): void => {
-    const leftMs = endsAt - ports.wallMs();
+    const leftMs = expiresAt - ports.wallMs();
     cancel = ports.after(Math.min(leftMs, TIMER_MS_MAX), leftMs > TIMER_MS_MAX ? wait : end);
   };
   wait();
@@ -79,12 +79,12 @@ function endWhenReplaced(call: AnyCall, { bearers, pulse, ports, service }: Grpc
   const header = call.header(HEADER)!;
   const { access } = service;
   let era: object | undefined;
-  let endsAt = 0;
+  let expiresAt = 0;
   const cancel = pulse.add(REPLACED_MS, () => {
     // There may be hundreds of thousands of streams: their tokens are looked at only when a rule has changed.
-    if (access.era !== era) endsAt = bearers.replacedAt(header);
+    if (access.era !== era) expiresAt = bearers.replacedAt(header);
     era = access.era;
-    if (endsAt > ports.wallMs()) return;
+    if (expiresAt > ports.wallMs()) return;
     const error = new RollcallError('UNAUTHENTICATED', 'the token of this stream was replaced');
     call.turnOut(callStatus(error));
   });

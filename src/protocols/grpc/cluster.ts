@@ -27,7 +27,7 @@ export function clusterHandlers(context: GrpcContext) {
   context.service.questions.answerWith(respondWith(answering, context));
   return {
     ...answering,
-    AskMember: askMember(context),
+    ForwardToMember: askMember(context),
     ...unaryHandlers(context, 'Cluster', CLUSTER),
     ChangeMember: answered(ChangeMember, context, 'Cluster/ChangeMember'),
   };
@@ -64,12 +64,12 @@ const SHARE_OF_TIME = 1 / 2;
 const TIMEOUT_MS = 2_500;
 
 function askMember({ service, ports, fault }: GrpcContext) {
-  return (call: ServerCall<wire.AskMemberRequest>, reply: AnyReply): void => {
+  return (call: ServerCall<wire.ForwardToMemberRequest>, reply: AnyReply): void => {
     whenJudged('anyRole', partyOf(call), service, (problem) => {
       if (problem !== undefined) return reply(callStatus(problem));
       const { member } = call.request;
       const question = {
-        question: codec('AskMemberRequest').encode(call.request),
+        question: codec('ForwardToMemberRequest').encode(call.request),
         client: call.getPeer(),
         proven: call.proven,
         namespace: call.header(NAMESPACE_HEADER) ?? '',
@@ -91,7 +91,7 @@ function respondWith(
   return ({ question, client, proven, namespace }) =>
     new Promise((resolve) => {
       try {
-        const { method: name, request } = codec('AskMemberRequest').decode(question);
+        const { method: name, request } = codec('ForwardToMemberRequest').decode(question);
         const handler = Object.hasOwn(answering, name) ? answering[name] : undefined;
         if (handler === undefined) {
           const names = Object.keys(answering).join(', ');
@@ -107,7 +107,7 @@ function respondWith(
         };
         handler(call, (problem, response) =>
           resolve(
-            codec('AskMemberResponse').encode(
+            codec('ForwardToMemberResponse').encode(
               problem === null
                 ? { response: method.responseSerialize(response as Outgoing<wire.StatusResponse>) }
                 : { problem: detailIn(problem.metadata) },
@@ -133,7 +133,7 @@ function decoded(
 }
 
 function refusal(error: RollcallError): Buffer {
-  return codec('AskMemberResponse').encode({ problem: errorDetail(error) });
+  return codec('ForwardToMemberResponse').encode({ problem: errorDetail(error) });
 }
 
 function detailIn(metadata: Metadata): Outgoing<wire.ErrorDetail> {

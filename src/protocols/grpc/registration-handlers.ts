@@ -1,5 +1,5 @@
 /**
- * Catalog.Hold and Catalog.SetState: a call, and what its caller says of the instance that it holds. Catalog.Keep and Catalog.Leave:
+ * Catalog.RegisterStream and Catalog.SetState: a call, and what its caller says of the instance that it holds. Catalog.RegisterTtl and Catalog.DeregisterTtl:
  * calls that say again and again that a server lives, each to any member.
  */
 
@@ -20,7 +20,7 @@ import type { ServerCall } from './wire/call.js';
 
 export function hold(
   { holds, history, longCalls, ports }: GrpcContext,
-  call: ServerCall<wire.HoldRequest, unknown>,
+  call: ServerCall<wire.RegisterStreamRequest, unknown>,
 ): RollcallError | undefined {
   const outlet = new Outlet(call, () => held.drained(), history.preface);
   const close = (reason: Parameters<Hold['close']>[0]): void => {
@@ -36,7 +36,7 @@ export function hold(
     call.request,
     { party: partyOf(call), address: addressOf(call) },
     {
-      tell: (message) => outlet.write(codec('HoldResponse').encode(message)),
+      tell: (message) => outlet.write(codec('RegisterStreamResponse').encode(message)),
       fail: longCall.fail,
       unsentBytes: () => outlet.heldBytes(),
     },
@@ -76,12 +76,15 @@ export function keptHandlers(context: GrpcContext) {
         .then(endOf(context, reply, name));
     };
   return {
-    Keep: answered<wire.KeepRequest, wire.KeepResponse>('Catalog/Keep', async (message, caller) => {
-      const { instance, ...rest } = await kept.keep(message, caller);
-      return { ...rest, instance: instanceMessage(instance) };
-    }),
-    Leave: answered<wire.LeaveRequest, wire.LeaveResponse>(
-      'Catalog/Leave',
+    RegisterTtl: answered<wire.RegisterTtlRequest, wire.RegisterTtlResponse>(
+      'Catalog/RegisterTtl',
+      async (message, caller) => {
+        const { instance, ...rest } = await kept.keep(message, caller);
+        return { ...rest, instance: instanceMessage(instance) };
+      },
+    ),
+    DeregisterTtl: answered<wire.DeregisterTtlRequest, wire.DeregisterTtlResponse>(
+      'Catalog/DeregisterTtl',
       async (named, caller) => {
         return { revision: await kept.leave(named, caller) };
       },

@@ -53,7 +53,7 @@ export function handled(context: GrpcContext): readonly Handled[] {
   const catalog = {
     ...unaryHandlers(context, 'Catalog', CATALOG),
     Subscribe: begun(subscribe),
-    Hold: begun(hold),
+    RegisterStream: begun(hold),
     SetState: setState(context),
     ...keptHandlers(context),
   };

@@ -189,7 +189,7 @@ function snapshotBytes(
   writer.uint(tags.INSTANCE_SNAPSHOT_REVISION, flags.revision);
   writer.uint(tags.INSTANCE_SNAPSHOT_MARKED, Number(flags.marked));
   writer.uint(tags.INSTANCE_SNAPSHOT_MORE, Number(flags.more));
-  writer.uint(tags.INSTANCE_SNAPSHOT_OTHER_HISTORY, Number(flags.isForeign));
+  writer.uint(tags.INSTANCE_SNAPSHOT_EPOCH_CHANGED, Number(flags.isForeign));
   writer.end(snapshot);
   return writer.take();
 }

@@ -32,11 +32,11 @@ type SnapshotDelivery = Delivery & { readonly type: 'snapshot' };
 
 /** WatchResponses of one part of a snapshot, cut so that none grows past what receivers take. */
 export function snapshotBytes(snapshot: SnapshotDelivery): Buffer[] {
-  const { revision, marked, isForeign: otherHistory, restarted } = snapshot;
+  const { revision, marked, isForeign: epochChanged, restarted } = snapshot;
   const parts = cutByBytes(snapshot.nodes);
   return parts.map((nodes, i) => {
     const complete = snapshot.complete && i === parts.length - 1;
-    const flags = { complete, marked, otherHistory, restarted: restarted && i === 0 };
+    const flags = { complete, marked, epochChanged, restarted: restarted && i === 0 };
     const message = { nodes: nodes.map(snapshotNodeMessage), revision, ...flags };
     return codec('WatchResponse').encode({ snapshot: message });
   });

@@ -26,7 +26,7 @@ export interface Visitor {
   /** He has shown a certificate or a token. */
   readonly hasProof: boolean;
   /** Of his token, milliseconds since 1970; 0: never. */
-  readonly endsAt: number;
+  readonly expiresAt: number;
   /** The session of the web UI that authenticated the request, if one did. */
   readonly session?: UiSession;
 }
@@ -102,12 +102,12 @@ export class Visitors {
     const known = [`ip:${address}`, ...proven];
     if (shown === undefined) {
       const hasProof = proven.length > 0;
-      return { identities: known, address, isHere, hasProof, endsAt: 0 };
+      return { identities: known, address, isHere, hasProof, expiresAt: 0 };
     }
     const found = await this.#bearers.identify(shown, { address, isLocal });
     if (found instanceof RollcallError) return found;
-    const { identity, endsAt } = found;
-    return { identities: [...known, identity], address, isHere, hasProof: true, endsAt };
+    const { identity, expiresAt } = found;
+    return { identities: [...known, identity], address, isHere, hasProof: true, expiresAt };
   }
 }
 

@@ -70,7 +70,7 @@ export class EventStream {
   readonly #parts: StreamParts;
   readonly #holder: string;
   /** When what he has shown ends, milliseconds since 1970; 0: never. */
-  readonly #endsAt: number;
+  readonly #expiresAt: number;
   /** An open stream keeps its UI session from idling, and ends with it. */
   readonly #session: UiSession | undefined;
   /** Of the rules by which he was let in. */
@@ -94,12 +94,12 @@ export class EventStream {
   constructor(c: Context<Exchange>, parts: StreamParts, aliveMs = ALIVE_MS) {
     this.#out = c.env.outgoing as ServerResponse;
     this.#sink = this.#out;
-    const { identities, endsAt, session } = c.get('visitor');
+    const { identities, expiresAt, session } = c.get('visitor');
     this.#line = lineOf(c.env.incoming!);
     this.#leave = parts.waiters.enter(this.#line, identities);
     this.#parts = parts;
     this.#holder = holderOf(identities);
-    this.#endsAt = endsAt;
+    this.#expiresAt = expiresAt;
     this.#session = session;
     this.#era = parts.access.era;
     this.#begun = new Promise((resolve, reject) => {
@@ -216,7 +216,7 @@ export class EventStream {
 
   #beat(): void {
     const { ports, access } = this.#parts;
-    const hasEnded = this.#endsAt > 0 && this.#endsAt <= ports.wallMs();
+    const hasEnded = this.#expiresAt > 0 && this.#expiresAt <= ports.wallMs();
     if (this.#session?.touch() === false)
       return this.fail(
         new RollcallError('UNAUTHENTICATED', 'the session has ended: sign in again'),

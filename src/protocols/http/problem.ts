@@ -28,7 +28,7 @@ const ALLOW_HOST = 'see "Host names" in docs/operations/access-control.md';
 const REMEDIES: Partial<Record<ErrorCode, string>> = {
   INVALID_ARGUMENT: 'see what there is in /api/v1/openapi.json',
   TOO_LARGE: 'send less, or keep the data elsewhere and its place here',
-  NO_NODE: 'see what is there: /api/v1/services, /api/v1/values?list=true',
+  NO_NODE: 'see what is there: /api/v1/services, /api/v1/nodes?list=true',
   NO_PARENT: 'create its parent first, or add ?parents=true',
   NODE_EXISTS: 'read it, and write over that with if-match',
   BAD_VERSION: 'somebody has changed it: read it again, then decide',
@@ -52,14 +52,14 @@ export interface Problem {
   readonly reason?: RollcallError['reason'];
   readonly outcome: FailureOutcome;
   readonly retryable: boolean;
-  readonly remedy: string;
+  readonly hint: string;
 }
 
 export function problemOf(error: RollcallError, as?: Status): Problem {
   const { code, reason, outcome, retryable } = error;
   const status = as ?? STATUS[code] ?? 500;
   const specific = reason === 'HOST_NOT_ALLOWED' ? ALLOW_HOST : undefined;
-  const remedy = specific ?? REMEDIES[code] ?? (retryable ? AGAIN : 'see docs/reference/errors.md');
+  const hint = specific ?? REMEDIES[code] ?? (retryable ? AGAIN : 'see docs/reference/errors.md');
   const detail = plainText(error);
   return {
     status,
@@ -69,7 +69,7 @@ export function problemOf(error: RollcallError, as?: Status): Problem {
     ...(reason && { reason }),
     outcome,
     retryable,
-    remedy,
+    hint,
   };
 }
 

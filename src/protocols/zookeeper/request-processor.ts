@@ -376,7 +376,7 @@ class ClientState {
    */
   resume(request: SetWatchesRequest, requests: Request[]): Query {
     const { persistent, recursive, relativeZxid } = request;
-    const isKnown = relativeZxid >= this.#context.service.status().historyFloor;
+    const isKnown = relativeZxid >= this.#context.service.status().compactRevision;
     const start = isKnown ? asRevision(relativeZxid) : 'now';
     for (const path of persistent) this.watches.resume(path, PERSISTENT, start, requests);
     for (const path of recursive) this.watches.resume(path, RECURSIVE, start, requests);

@@ -94,7 +94,9 @@ export class JwtBearers {
     const { access } = this.#ports;
     const isTrusted = access.issuers.get(issuer.name) === issuer.rule;
     return (
-      isTrusted && this.#keysOf(issuer.rule).known === keys && bearer.endsAt > this.#ports.wallMs()
+      isTrusted &&
+      this.#keysOf(issuer.rule).known === keys &&
+      bearer.expiresAt > this.#ports.wallMs()
     );
   }
 
@@ -212,7 +214,7 @@ function bearerOf(issuer: string, { sub, exp }: JWTPayload): Checked {
     return refused('the JWT has a subject (sub) that is no name');
   const problem = textProblem('the subject (sub)', identity);
   return problem === undefined
-    ? { identity, endsAt: exp! * 1000 + JWT_LEEWAY_MS }
+    ? { identity, expiresAt: exp! * 1000 + JWT_LEEWAY_MS }
     : refused(problem);
 }
 

@@ -103,7 +103,7 @@ export class Bearers {
     const known = shown && this.#terms.access.token(shown.name);
     if (known === undefined || isHashOf(known.hash, shown!.secret)) return Number.POSITIVE_INFINITY;
     const { former } = known;
-    return isHashOf(former?.hash, shown!.secret) ? former!.endsAt : 0;
+    return isHashOf(former?.hash, shown!.secret) ? former!.expiresAt : 0;
   }
 
   /** One that is not known here may have been made at another member a moment ago. */
@@ -119,18 +119,18 @@ export class Bearers {
     const { member, access, ownerHash, ports } = this.#terms;
     if (name === OWNER_TOKEN) {
       const isOwner = isLocal && isHashOf(ownerHash, secret);
-      return isOwner ? { identity: memberNamed(member), endsAt: 0 } : refused(OWNER_ELSEWHERE);
+      return isOwner ? { identity: memberNamed(member), expiresAt: 0 } : refused(OWNER_ELSEWHERE);
     }
     const known = access.token(name);
     const isCurrent = isHashOf(known?.hash, secret);
     const isFormer = isHashOf(known?.former?.hash, secret);
     if (!isCurrent && !isFormer) return refused(UNKNOWN);
-    const { endsAt } = isCurrent ? known! : known!.former!;
-    if (endsAt > 0 && endsAt <= ports.wallMs()) {
-      const text = `token ${name} ended ${new Date(endsAt).toISOString()}: make another`;
+    const { expiresAt } = isCurrent ? known! : known!.former!;
+    if (expiresAt > 0 && expiresAt <= ports.wallMs()) {
+      const text = `token ${name} ended ${new Date(expiresAt).toISOString()}: make another`;
       return new RollcallError('UNAUTHENTICATED', text, { reason: 'TOKEN_EXPIRED' });
     }
-    return { identity: `token:${name}`, endsAt };
+    return { identity: `token:${name}`, expiresAt };
   }
 
   #judged(found: Bearer | RollcallError, { address, what, fromMs }: Login): Identified {

@@ -27,7 +27,7 @@ export interface Credentials {
   readonly identities: readonly MemberIdentity[];
   /** When it is good, milliseconds since 1970. */
   readonly beginsAt: number;
-  readonly endsAt: number;
+  readonly expiresAt: number;
 }
 
 const KEY = /-----BEGIN ([A-Z ]*)PRIVATE KEY-----[^-]+(?:-[^-]+)*-----END \1PRIVATE KEY-----/;
@@ -96,7 +96,7 @@ export function checkCredentials(texts: CredentialFiles, terms: Terms): Credenti
     ...pem,
     identities: identitiesOf(own.subjectAltName),
     beginsAt: Date.parse(own.validFrom),
-    endsAt: Date.parse(own.validTo),
+    expiresAt: Date.parse(own.validTo),
   };
 }
 

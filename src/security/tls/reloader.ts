@@ -88,7 +88,7 @@ export class WatchedCredentials {
       this.#current = this.#check(texts);
       for (const listener of this.#listeners) listener(this.#current);
       this.#texts = texts;
-      const ends = new Date(this.#current.endsAt).toISOString();
+      const ends = new Date(this.#current.expiresAt).toISOString();
       this.#terms.log.info({ ends }, 'new certificate files are in use');
     }
     this.#problem = undefined;
@@ -97,7 +97,7 @@ export class WatchedCredentials {
   #refuse(problem: string): void {
     if (problem === this.#problem) return;
     this.#problem = problem;
-    const ends = new Date(this.#current.endsAt).toISOString();
+    const ends = new Date(this.#current.expiresAt).toISOString();
     this.#terms.log.error(
       { event: 'certificate.refused', problem, ends },
       'new certificate files are not taken: the old ones stay in use',
@@ -105,13 +105,16 @@ export class WatchedCredentials {
   }
 
   #remind(now: number): void {
-    const { beginsAt, endsAt } = this.#current;
-    if (endsAt - now > (endsAt - beginsAt) * LAST_PART || now - this.#remindedAt < REMINDER_MS)
+    const { beginsAt, expiresAt } = this.#current;
+    if (
+      expiresAt - now > (expiresAt - beginsAt) * LAST_PART ||
+      now - this.#remindedAt < REMINDER_MS
+    )
       return;
     this.#remindedAt = now;
-    const ends = new Date(endsAt).toISOString();
+    const ends = new Date(expiresAt).toISOString();
     this.#terms.log.warn(
-      { event: 'certificate.ending', ends },
+      { event: 'certificate.expiring', ends },
       'the certificate in use ends soon: replace its files, or other members will refuse this one',
     );
   }

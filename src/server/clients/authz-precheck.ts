@@ -207,10 +207,10 @@ export function createCertainty({ clock, reads, host }: CertaintyPorts) {
 const LOSSES_SHARE_MAX = 0.3;
 
 const KEEP_SERVERS =
-  'give their servers a role with `register` first, or accept that they leave the roll (--yes, `acceptLosses`)';
+  'give their servers a role with `register` first, or accept that they leave the roll (--yes, `allowDeregistrations`)';
 const CLOSE_PORTS =
   'give all members certificates or a join secret first, or, where the network keeps strangers from their peer ports, accept it ' +
-  '(--accept-strangers-as-members, `acceptStrangersAsMembers`)';
+  '(--allow-unauthenticated-peers, `allowUnauthenticatedPeers`)';
 
 /**
  * Changes of the rules of access that do harm which whoever asks may not know of: he is told what, and asks again with a word that
@@ -236,7 +236,7 @@ function harmOf(
   const harm =
     (isClosing && !accepts?.strangersAsMembers ? describeOpenPorts(members()) : undefined) ??
     (accepts?.losses ? undefined : describeLosses(tree.previewRule(root, change)));
-  return harm === undefined ? undefined : notApplied('NEEDS_CONSENT', harm);
+  return harm === undefined ? undefined : notApplied('CONFIRMATION_REQUIRED', harm);
 }
 
 /** Rules hold for clients. A member is trusted wholly, so whoever may join as one stands above them. */
@@ -244,7 +244,7 @@ function describeOpenPorts(members: readonly MemberView[]): string | undefined {
   const nameAll = (some: readonly MemberView[]) => some.map(({ status }) => status.name).join(', ');
   const silent = members.filter(({ reachable }) => !reachable);
   const open = members.filter(
-    ({ reachable, status }) => reachable && isOpenToStrangers(status.peerProof),
+    ({ reachable, status }) => reachable && isOpenToStrangers(status.peerAuth),
   );
   const problems = [
     ...(open.length > 0

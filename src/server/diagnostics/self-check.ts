@@ -7,7 +7,7 @@ import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setImmediate as pause } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
 import { parseHostPort } from '../../lib/net/address.js';
-import type { Examination, Way } from '../../model/diagnostics.js';
+import type { MemberDiagnostics, Way } from '../../model/diagnostics.js';
 import type { RecentLog } from '../../model/log-buffer.js';
 import type { Tree } from '../../state/state-machine.js';
 import { createFileDisk } from '../../storage/file-disk.js';
@@ -35,7 +35,7 @@ interface ExaminerPorts {
 }
 
 export function createExaminer({ config, metrics, ...machine }: ExaminerPorts): Examining {
-  let underWay: Promise<Examination> | undefined;
+  let underWay: Promise<MemberDiagnostics> | undefined;
   let walking: Promise<unknown> = Promise.resolve();
   return {
     get work() {
@@ -61,7 +61,7 @@ export function createExaminer({ config, metrics, ...machine }: ExaminerPorts): 
   };
 }
 
-async function examine(ports: Omit<ExaminerPorts, 'metrics'>): Promise<Examination> {
+async function examine(ports: Omit<ExaminerPorts, 'metrics'>): Promise<MemberDiagnostics> {
   const { config, connectionsMax, diskSpace, member } = ports;
   const delays = monitorEventLoopDelay({ resolution: LOOP_RESOLUTION_MS });
   delays.enable();
@@ -70,17 +70,17 @@ async function examine(ports: Omit<ExaminerPorts, 'metrics'>): Promise<Examinati
     tryWays(member.members(), config.name),
   ]);
   delays.disable();
-  const heldUpMs = Math.max(0, delays.max / NS_PER_MS - LOOP_RESOLUTION_MS);
+  const eventLoopLagMs = Math.max(0, delays.max / NS_PER_MS - LOOP_RESOLUTION_MS);
   const { freeBytes, totalBytes } = diskSpace.room ?? {};
   return {
     runtime: `Node.js ${process.versions.node}`,
     system: `${type()} ${release()} ${process.arch}`,
     files: { open: openFiles(), max: systemLimit('Max open files'), connectionsMax },
     memory: readMemory(),
-    load: { average: loadavg()[0]!, processors: availableParallelism(), heldUpMs },
+    load: { average: loadavg()[0]!, processors: availableParallelism(), eventLoopLagMs },
     disk: { freeBytes, totalBytes, ...writes },
     ways,
-    certificateProblem: config.tls?.source.problem ?? '',
+    certificateError: config.tls?.source.problem ?? '',
   };
 }
 
@@ -93,7 +93,7 @@ function openFiles(): number | undefined {
   }
 }
 
-function readMemory(): Examination['memory'] {
+function readMemory(): MemberDiagnostics['memory'] {
   const { heap_size_limit: heapMaxBytes, used_heap_size: heapBytes } = getHeapStatistics();
   // 0, or more than the machine has: nothing binds the process alone.
   const own = process.constrainedMemory();

@@ -81,8 +81,8 @@ export async function inNewFolder<T>(
 }
 
 async function refuseFolder(out: string, { folders = [], taken }: NewFolderTerms): Promise<void> {
-  const refuse = (text: string, remedy = 'name a new folder'): never => {
-    throw new RollcallError('INVALID_ARGUMENT', `${out} ${text}: ${remedy}`);
+  const refuse = (text: string, hint = 'name a new folder'): never => {
+    throw new RollcallError('INVALID_ARGUMENT', `${out} ${text}: ${hint}`);
   };
   if (existsSync(out)) {
     if (!statSync(out).isDirectory()) refuse('is a file');

@@ -48,7 +48,7 @@ export function restoreBackup(options: RestoreOptions) {
   const { file, out, clock, setsAside } = options;
   const taken = setsAside
     ? undefined
-    : '`rollcall recover` loses less than a backup; with --set-aside they stay in a folder there, and the backup takes their place';
+    : '`rollcall recover` loses less than a backup; with --keep-old-data they stay in a folder there, and the backup takes their place';
   return inNewFolder(out, { taken }, async ({ room, put }) => {
     const { head, rows } = await openBackup(file);
     const { snapshot, time } = head.meta;

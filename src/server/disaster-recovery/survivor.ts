@@ -73,7 +73,7 @@ export async function openSurvivor(folder: string, copy: string, isLocked = fals
     await copyDirectory(folder, copy, isNeeded);
     storage = await openStorage(copy);
     const opened = await storage.openLog();
-    refuseNewer(opened, DEFAULT_TUNING.knownVersion);
+    refuseNewer(opened, DEFAULT_TUNING.maxSupportedVersion);
     const { name = folder, memberId, history, endedBy } = identity;
     const whose = { folder, name, memberId, history, endedBy };
     const holding: Holding = { ...whose, ...describeLog(opened) };

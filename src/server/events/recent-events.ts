@@ -6,7 +6,7 @@ import { decodeSpec, SERVICES_ROOT } from '../../codec/instance.js';
 import { Fifo } from '../../lib/collections/queue.js';
 import type { DepartureReason } from '../../model/audit-records.js';
 import {
-  type CrowdEvent,
+  type BulkChangeEvent,
   type LeaderEvent,
   MOVEMENT_OF,
   type Movement,
@@ -84,8 +84,8 @@ export class RecentEvents {
   follows(leader: string, term: number, now: number): void {
     const last = this.#leaders.at(this.#leaders.length - 1);
     if (last?.leader === leader && (last.term === term || leader === '')) return;
-    const withoutMs = last?.leader === '' ? Math.max(0, now - last.time) : 0;
-    this.#leaders.push({ type: 'leader', time: now, term, leader, withoutMs });
+    const leaderlessMs = last?.leader === '' ? Math.max(0, now - last.time) : 0;
+    this.#leaders.push({ type: 'leader', time: now, term, leader, leaderlessMs });
     if (this.#leaders.length > TIMELINE_LEADERS_MAX) this.#leaders.shift();
   }
 
@@ -104,7 +104,7 @@ export class RecentEvents {
   }
 
   /** None, or one. */
-  #crowdOf(instance: string): CrowdEvent[] {
+  #crowdOf(instance: string): BulkChangeEvent[] {
     const number = this.#leavers.crowdOf(instance);
     const crowds = [...this.#crowds].filter((crowd) => crowd.number === number);
     return crowds.map(({ event }) => ({ ...event, names: [instance] }));
@@ -270,7 +270,9 @@ interface Mover {
   readonly traits: () => Traits;
 }
 
-type Facts = { -readonly [Name in keyof Omit<CrowdEvent, 'names' | 'shares'>]: CrowdEvent[Name] };
+type Facts = {
+  -readonly [Name in keyof Omit<BulkChangeEvent, 'names' | 'shares'>]: BulkChangeEvent[Name];
+};
 
 /**
  * Instances that came or went together, and what they have in common. Two hundred that vanish with their zone are one
@@ -282,7 +284,7 @@ class Crowd {
   readonly #facts: Facts;
   readonly #names: string[] = [];
   readonly #shares = new Map<Trait, Map<string, number>>();
-  #event: CrowdEvent | undefined;
+  #event: BulkChangeEvent | undefined;
 
   constructor(number: number, type: Movement, first: Mover, isPartial: boolean) {
     this.number = number;
@@ -313,7 +315,7 @@ class Crowd {
   }
 
   /** Worked out once for all that ask before somebody joins the crowd. */
-  get event(): CrowdEvent {
+  get event(): BulkChangeEvent {
     const shares = () => [...this.#shares].flatMap(([trait, counts]) => largest(trait, counts));
     this.#event ??= { ...this.#facts, names: [...this.#names], shares: shares() };
     return this.#event;

@@ -344,7 +344,7 @@ interface Waiter {
 export class Upgrades {
   readonly #self: MemberId;
   readonly #ports: UpgradesPorts;
-  readonly #tuning: Pick<Tuning, 'knownVersion' | 'statusMs'>;
+  readonly #tuning: Pick<Tuning, 'maxSupportedVersion' | 'statusMs'>;
   #lookedAtMs = Number.NEGATIVE_INFINITY;
   /** What one leader proposes in its term is not lost while it leads. */
   #proposed: { readonly term: Term; readonly version: number } | undefined;
@@ -353,7 +353,7 @@ export class Upgrades {
   constructor(
     self: MemberId,
     ports: UpgradesPorts,
-    tuning: Pick<Tuning, 'knownVersion' | 'statusMs'>,
+    tuning: Pick<Tuning, 'maxSupportedVersion' | 'statusMs'>,
   ) {
     this.#self = self;
     this.#ports = ports;
@@ -400,8 +400,8 @@ export class Upgrades {
     const { peers, raft, clock } = this.#ports;
     const nowMs = clock.nowMs();
     const knownBy = (id: MemberId): number | undefined => {
-      if (id === this.#self) return this.#tuning.knownVersion;
-      return peers.isReachable(id, nowMs) ? peers.knownVersion(id) : undefined;
+      if (id === this.#self) return this.#tuning.maxSupportedVersion;
+      return peers.isReachable(id, nowMs) ? peers.maxSupportedVersion(id) : undefined;
     };
     const { voters, learners } = raft.configuration;
     return [...voters, ...learners].map(({ id, name }) => ({ name, known: knownBy(id) }));

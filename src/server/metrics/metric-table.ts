@@ -33,7 +33,7 @@ const GAUGES: Plain = {
   raft_log_bytes: ['Bytes of the log on disk.', (r) => r.log.bytes],
   raft_log_segments: ['Files of the log on disk.', (r) => r.log.segments],
   raft_log_first_index: ['Lowest entry in the log here.', (r) => r.log.firstIndex],
-  confirmation_age_seconds: [
+  raft_last_contact_seconds: [
     'Time since a leader was last confirmed by a quorum.',
     (r) => r.confirmationAgeMs / 1000,
   ],
@@ -57,7 +57,7 @@ const GAUGES: Plain = {
     (r) => r.checkpoint.tookMs / 1000,
   ],
   checkpoint_bytes: ['Bytes of the rows of the latest checkpoint.', (r) => r.checkpoint.bytes],
-  history_floor: [
+  watch_compact_revision: [
     'Watches resume without a snapshot after this revision or a later one.',
     (r) => r.history.floor,
   ],
@@ -80,7 +80,7 @@ const GAUGES: Plain = {
     'Reads that wait for a leader to answer for them.',
     (r) => r.figures.unconfirmedReads,
   ],
-  attachments: [
+  client_streams: [
     'Streams and calls of clients that the member serves.',
     (r) => r.figures.attachments,
   ],
@@ -92,7 +92,7 @@ const GAUGES: Plain = {
     'Longest time that a caller has been behind; 0: none is.',
     (r) => r.callers.behindMs / 1000,
   ],
-  failures_survived: [
+  failure_tolerance: [
     'Voters that may fail now before writes stop; -1: writes have stopped.',
     (r) => r.failuresSurvived,
   ],
@@ -112,7 +112,7 @@ const GAUGES: Plain = {
 };
 
 const COUNTERS: Plain = {
-  read_rounds_total: [
+  raft_read_index_rounds_total: [
     'Rounds in which the leader and a quorum were asked before reads.',
     (r) => r.figures.rounds,
   ],
@@ -151,8 +151,8 @@ const LABELLED: Table = {
       { value: 1, labels: { cluster_id: lineage, generation: String(generation) } },
     ],
   },
-  shared_used: sharedRow('What clients have of that which all share.', 'used'),
-  shared_limit: sharedRow('How much there is of it.', 'limit'),
+  resource_used: sharedRow('What clients have of that which all share.', 'used'),
+  resource_limit: sharedRow('How much there is of it.', 'limit'),
   raft_role: {
     type: 'gauge',
     help: '1 for the role that the member has.',

@@ -92,7 +92,7 @@ function createEventMetrics(registry: Registry) {
     buckets: PUSH_SECONDS,
   });
   const lacks = createCounts(registers, {
-    name: 'access_lacks_total',
+    name: 'access_denials_total',
     help: 'Requests for which a grant is missing: refused, or only reported before rules are enforced.',
     label: 'result',
     values: ['refused', 'reported'],
@@ -117,7 +117,7 @@ function createEventMetrics(registry: Registry) {
     loginFailed: () => logins.inc(),
     /** A question over DNS, and what became of it. */
     asked: createCounts<AskedResult>(registers, {
-      name: 'dns_questions_total',
+      name: 'dns_queries_total',
       help: 'Questions over DNS: answered, refused, failed while the member knows no services, or ignored since their asker asks too much.',
       label: 'result',
       values: ['answered', 'refused', 'failed', 'ignored'],
@@ -194,13 +194,23 @@ function registerDoors(registry: Registry) {
       [...doors].map(([door, look]) => ({ value: read(look()), labels: { door } }));
     register(registry, { name, help, type: 'gauge', values });
   };
-  gauge('rollcall_door_connections', 'Connections through one door.', (of) => of.connections);
-  gauge('rollcall_door_watches', 'Watches that clients of one door have set.', (of) => of.watches);
+  gauge('rollcall_listener_connections', 'Connections through one door.', (of) => of.connections);
+  gauge(
+    'rollcall_listener_watches',
+    'Watches that clients of one door have set.',
+    (of) => of.watches,
+  );
   const labels = { labelNames: ['door'], registers: [registry] };
   const what = 'of clients without TLS, which `--tls require` would refuse';
-  const open = { name: 'rollcall_door_plaintext', help: `Connections ${what}, now.` };
+  const open = {
+    name: 'rollcall_listener_plaintext_connections',
+    help: `Connections ${what}, now.`,
+  };
   const plain = new Gauge({ ...open, ...labels });
-  const all = { name: 'rollcall_door_plaintext_opened_total', help: `Connections ${what}.` };
+  const all = {
+    name: 'rollcall_listener_plaintext_connections_total',
+    help: `Connections ${what}.`,
+  };
   const plainSoFar = new Counter({ ...all, ...labels });
   return {
     /** A door that counts for itself what is open there. */
@@ -216,8 +226,8 @@ function registerDoors(registry: Registry) {
 
 /** Of files that are watched. */
 interface CertificateReading {
-  /** `endsAt`: milliseconds since 1970. */
-  readonly current: { readonly endsAt: number };
+  /** `expiresAt`: milliseconds since 1970. */
+  readonly current: { readonly expiresAt: number };
   /** Why newer files are not taken. */
   readonly problem: string | undefined;
 }
@@ -242,7 +252,7 @@ function registerCertificate(registry: Registry) {
   return registerLater<CertificateReading>(registry, {
     certificate_expiry_seconds: [
       'Time until the certificate in use ends; below 0 it has ended.',
-      ({ current }) => (current.endsAt - Date.now()) / 1000,
+      ({ current }) => (current.expiresAt - Date.now()) / 1000,
     ],
     certificate_refused: [
       '1 while newer certificate files cannot be used, and the old ones stay.',

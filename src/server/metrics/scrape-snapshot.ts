@@ -131,7 +131,11 @@ export function createReader(
       confirmationAgeMs: core.confirmationAgeMs,
       log: { ...member.logFigures, firstIndex: raft.trimmedIndex + 1 },
       checkpoint: member.checkpointFigures,
-      history: { floor: tree.historyFloor, events: tree.historyEvents, bytes: tree.historyBytes },
+      history: {
+        floor: tree.compactRevision,
+        events: tree.historyEvents,
+        bytes: tree.historyBytes,
+      },
       figures: figuresOf(core.parts),
       sessions: tree.sessionCount,
       nodes: tree.nodeCount,
@@ -157,7 +161,7 @@ function sharedBy({ core, connections }: Member): Reading['shared'] {
     ...core.parts.clients.intake.shared,
     connections: { used: connections.known, limit: connections.limit },
     calls: { used: calls.used, limit: calls.limit },
-    unread_bytes: { used: unread.used, limit: unread.limit },
+    send_buffer_bytes: { used: unread.used, limit: unread.limit },
   };
 }
 

@@ -53,16 +53,16 @@ export interface ApplierPorts {
 export class Applier {
   readonly #ports: ApplierPorts;
   /** The newest cluster version that this build can read. */
-  readonly #knownVersion: number;
+  readonly #maxSupportedVersion: number;
   #at: AppliedAt;
   readonly #queue = new Fifo<Run>();
   /** Entries of the queue's first run that are applied. */
   #done = 0;
 
-  constructor(ports: ApplierPorts, at: AppliedAt, knownVersion: number) {
+  constructor(ports: ApplierPorts, at: AppliedAt, maxSupportedVersion: number) {
     this.#ports = ports;
     this.#at = at;
-    this.#knownVersion = knownVersion;
+    this.#maxSupportedVersion = maxSupportedVersion;
   }
 
   /** Where the state stands in the log. */
@@ -134,7 +134,7 @@ export class Applier {
   /** Throws NEWER_VERSION before an entry that this build does not know: nothing of it is applied. */
   #applyCommands(run: Run, from: number, to: number): void {
     const tree = this.#ports.state.tree;
-    const known = this.#knownVersion;
+    const known = this.#maxSupportedVersion;
     const { term, time, offsets, bytes } = run;
     for (let i = from; i < to; i++) {
       const needed = versionNeeded(bytes, offsets[i]);

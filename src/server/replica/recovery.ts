@@ -46,7 +46,7 @@ const REMEDY =
  */
 export async function recoverMember(parts: RecoveryParts) {
   const opened = await parts.storage.openLog();
-  refuseNewer(opened, parts.tuning.knownVersion);
+  refuseNewer(opened, parts.tuning.maxSupportedVersion);
   refuseLostVote(opened.recovered);
   const loaded = await loadState(opened, parts.tuning);
   const member = typeof loaded === 'string' ? await startOver(parts, loaded) : { opened, loaded };
@@ -288,7 +288,7 @@ class Transfer {
   async #begin(bytes: Uint8Array): Promise<void> {
     const meta = decodeCheckpointMeta(bytes);
     if (meta === undefined) throw new RollcallError('CORRUPT', 'the state has no readable head');
-    const [needed, known] = [meta.formatVersion, this.#options.tuning.knownVersion];
+    const [needed, known] = [meta.formatVersion, this.#options.tuning.maxSupportedVersion];
     if (needed > known) throw newerVersion('the state of the others', { needed, known });
     this.#meta = meta;
     this.#install = await this.#options.store.beginInstall(meta);

@@ -257,7 +257,8 @@ class CatchUp {
     const lagging = [...subscriber.watches.values()].filter(
       ({ position }) => position !== undefined,
     );
-    for (const watch of lagging) if (watch.position! < this.#tree.historyFloor) this.#resync(watch);
+    for (const watch of lagging)
+      if (watch.position! < this.#tree.compactRevision) this.#resync(watch);
     // A scan that has shown nothing yet has missed nothing either.
     const reading = lagging.filter(({ scan }) => scan === undefined || scan.cursor !== undefined);
     if (reading.length > 0) this.#read(subscriber, reading);

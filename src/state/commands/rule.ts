@@ -71,8 +71,9 @@ export function ruleMeant(
 function afterFormer({ former, ...rule }: TokenRule, known: TokenRule | undefined): TokenRule {
   if (former === undefined || known === undefined) return rule;
   if (known.hash === rule.hash) return { ...rule, ...(known.former && { former: known.former }) };
-  const endsAt = known.endsAt === 0 ? former.endsAt : Math.min(former.endsAt, known.endsAt);
-  return { ...rule, former: { hash: known.hash, endsAt } };
+  const expiresAt =
+    known.expiresAt === 0 ? former.expiresAt : Math.min(former.expiresAt, known.expiresAt);
+  return { ...rule, former: { hash: known.hash, expiresAt } };
 }
 
 /** Notes a replacement that ends the former secret at once. Any other change keeps the last one. */

@@ -112,7 +112,7 @@ export class Rights {
       book
         .rules()
         .flatMap(({ name, rule }) =>
-          rule.kind === 'token' && rule.endsAt > 0 ? [{ root, name, rule }] : [],
+          rule.kind === 'token' && rule.expiresAt > 0 ? [{ root, name, rule }] : [],
         ),
     );
     return this.#tokensWithExpiry;
@@ -122,15 +122,18 @@ export class Rights {
   hasExpiredToken(identities: readonly string[], time: number): boolean {
     return identities.some((identity) => {
       if (!identity.startsWith(TOKEN)) return false;
-      const endsAt = this.token(identity.slice(TOKEN.length))?.endsAt ?? 0;
-      return endsAt > 0 && endsAt <= time;
+      const expiresAt = this.token(identity.slice(TOKEN.length))?.expiresAt ?? 0;
+      return expiresAt > 0 && expiresAt <= time;
     });
   }
 
   /** When the first token of any namespace expires after `time`; Infinity if none does. */
   nextTokenExpiry(time: number): number {
-    const later = this.tokensWithExpiry.filter(({ rule }) => rule.endsAt > time);
-    return later.reduce((next, { rule }) => Math.min(next, rule.endsAt), Number.POSITIVE_INFINITY);
+    const later = this.tokensWithExpiry.filter(({ rule }) => rule.expiresAt > time);
+    return later.reduce(
+      (next, { rule }) => Math.min(next, rule.expiresAt),
+      Number.POSITIVE_INFINITY,
+    );
   }
 
   /** By their names. All namespaces trust the same. */

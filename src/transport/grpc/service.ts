@@ -48,7 +48,7 @@ export function historyOf({ clusterId, generation, mark }: HistoryMessage): Hist
 export interface MeetMessage extends HistoryMessage {
   readonly name: string;
   readonly memberId: string;
-  readonly founders: readonly FoundingMemberMessage[];
+  readonly founders: readonly InitialMemberMessage[];
   readonly protocolVersion: number;
   /** Empty: asked by somebody who only wants to know who is there. */
   readonly clusterName: string;
@@ -58,12 +58,12 @@ export interface MeetMessage extends HistoryMessage {
   readonly version: number;
 }
 
-export interface FoundingMemberMessage {
+export interface InitialMemberMessage {
   readonly name: string;
   readonly id: string;
   readonly peerAddress: string;
   /** 0: the sender has not met it, or the cluster is founded. */
-  readonly knownVersion?: number;
+  readonly maxSupportedVersion?: number;
 }
 
 interface FetchMessage extends HistoryMessage {
@@ -101,9 +101,9 @@ export interface AskAnswerMessage {
 
 type PeerMethods = {
   readonly FetchCheckpoint: MethodDefinition<FetchMessage, ChunkMessage>;
-  readonly Meet: MethodDefinition<MeetMessage, MeetMessage>;
+  readonly Bootstrap: MethodDefinition<MeetMessage, MeetMessage>;
   readonly Join: MethodDefinition<JoinMessage, JoinAnswerMessage>;
-  readonly Ask: MethodDefinition<AskMessage, AskAnswerMessage>;
+  readonly Forward: MethodDefinition<AskMessage, AskAnswerMessage>;
 };
 
 export const PEER_SERVICE = loadSchema(['rollcall/peer/v1/peer.proto']).service<PeerMethods>(
@@ -274,7 +274,7 @@ export async function askPeer(question: PassedQuestion, asking: Asking): Promise
   const request = { ...toMessage(history), ...question };
   const { name: wanted, peerAddress: address } = peer;
   const asked = askOnce({
-    ...{ address, wanted, method: PEER_SERVICE.Ask, request, timeoutMs, prover },
+    ...{ address, wanted, method: PEER_SERVICE.Forward, request, timeoutMs, prover },
   });
   let stopWaiting = (): void => {};
   const silent = new Promise<never>((_, reject) => {

@@ -161,7 +161,7 @@ export class PeerLink {
       if (this.#place !== undefined && !this.#isNameLost) {
         const fields = { ...this.#fields(), reason: String(problem) };
         this.#options.logger.warn(
-          { event: 'peer.unnamed', ...fields },
+          { event: 'peer.resolve_failed', ...fields },
           "peer's name cannot be resolved: its last place is used",
         );
         this.#isNameLost = true;

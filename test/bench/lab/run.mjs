@@ -38,7 +38,7 @@ function configOf({ cluster, fleet, folder }, { scenario, seconds, hop, fixed, .
     endpoints: cluster.endpoints,
     hopPort: hop?.port,
     balancing: scenario.balancingFor?.(seconds),
-    savedRolls: scenario.onlyRoll ? join(folder, `rolls-${contender}`) : undefined,
+    cacheDir: scenario.onlyRoll ? join(folder, `rolls-${contender}`) : undefined,
   };
 }
 

@@ -59,10 +59,10 @@ async function save({ system, settings, metered, progress, count }) {
         const { tookMs, bytes } = await saveTo(join(folder, 'saved'), system);
         const duringMs = writes.takeP99();
         const after = await quiet();
-        turns.push({ tookMs, sizeMb: bytes / MB, withoutMs: (before + after) / 2, duringMs });
+        turns.push({ tookMs, sizeMb: bytes / MB, leaderlessMs: (before + after) / 2, duringMs });
         before = after;
       }
-      const values = turns.map(({ duringMs, withoutMs }) => duringMs / withoutMs);
+      const values = turns.map(({ duringMs, leaderlessMs }) => duringMs / leaderlessMs);
       const [middle] = turns.sort((a, b) => a.tookMs - b.tookMs).slice(SAVES >> 1);
       return { values, details: middle };
     });

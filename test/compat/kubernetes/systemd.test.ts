@@ -52,8 +52,8 @@ async function untilOneVersion(endpoint: string): Promise<void> {
   const client = connect(endpoint, { tls });
   onTestFinished(() => client.close());
   const look = async () => {
-    const { clusterVersion, knownVersion } = await client.status();
-    return clusterVersion === knownVersion;
+    const { clusterVersion, maxSupportedVersion } = await client.status();
+    return clusterVersion === maxSupportedVersion;
   };
   await until(look, 'the cluster version is raised', PATIENCE_MS);
 }
@@ -82,7 +82,7 @@ test('one command line founds a cluster, brings back a lost disk, and ends for g
   const { code, err } = await returned.ended;
   expect(stable(exitMessage(err))).toMatchInlineSnapshot(`
     "error: REMOVED: r2 was removed from the cluster, or another member took its place
-      remedy: if it is to come back: empty <tmp>/var/lib/rollcall-2, start it with --join, and add its name with \`rollcall members add\` where an operator removed it"
+      hint: if it is to come back: empty <tmp>/var/lib/rollcall-2, start it with --join, and add its name with \`rollcall members add\` where an operator removed it"
   `);
   expect(String(code)).toBe(settingOf('RestartPreventExitStatus'));
 }, 120_000);

@@ -54,5 +54,8 @@ test('Python holds a place, reads, is told, and leaves within its grace when kil
   expect(left.reason).toBe('disconnected');
   expect(tookMs).toBeLessThan(SILENCE_MS / 2);
   expect((await client.instances('web')).instances).toEqual([]);
-  figure('kill -9 of a Python on Hold, grace 2 s: gone from the roll after', seconds(tookMs));
+  figure(
+    'kill -9 of a Python on RegisterStream, grace 2 s: gone from the roll after',
+    seconds(tookMs),
+  );
 });

@@ -115,5 +115,5 @@ test('no alarm fires in 45 busy minutes with rolling restarts, and one does when
   await until(isGone, 'six have gone', 60_000);
   await recording.minutes(3);
   // Three instances are healthy, so no suspect is served.
-  expect(recording.fired()).toEqual(['busy: RollcallServiceGone']);
+  expect(recording.fired()).toEqual(['busy: RollcallServiceDown']);
 }, 900_000);

@@ -68,7 +68,7 @@ test.for(Object.entries(SERVERS))(
     await access.setRole('web', ['register web-*']);
     await access.setRoles('ip:127.0.0.1', ['web']);
     const admin = connect(cluster.endpoints, { token });
-    await admin.admin.access.setMode('enforce', { acceptStrangersAsMembers: true });
+    await admin.admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
     onTestFinished(() => admin.close());
     const program = new Program(command(connectString(ensemble)), process.cwd());
     onTestFinished(() => program.kill());

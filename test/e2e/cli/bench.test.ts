@@ -80,6 +80,6 @@ test('a scenario that cannot be read is a mistake of the command line', async ()
   expect(code).toBe(2);
   expect(stable(err)).toMatchInlineSnapshot(`
     "error: <tmp>/none.yaml: ENOENT: no such file or directory, open '<tmp>/none.yaml'
-      remedy: name a YAML file that this user can read"
+      hint: name a YAML file that this user can read"
   `);
 });

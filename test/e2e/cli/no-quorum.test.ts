@@ -43,7 +43,7 @@ it.concurrent.for([
   ['access', 'explain', 'me', 'read', '/'],
 ])('%s %s %s', { timeout: 60_000 }, async (line, { expect }) => {
   const { code, out, err } = await processes.run(...line);
-  // The error and its remedy; progress lines before them depend on timing.
+  // The error and its hint; progress lines before them depend on timing.
   expect(stable(err).split('\n').slice(-2).join('\n')).toMatchSnapshot(line.join(' '));
   expect([code, out]).toEqual([NO_QUORUM, '']);
 });
@@ -64,9 +64,9 @@ it('status and doctor advise nothing that would disturb the other member, should
   }
   expect(stable((await processes.run('status')).err)).toMatchSnapshot('status');
   const { out } = await processes.run('doctor', '-o', 'json');
-  const { findings } = JSON.parse(out) as { findings: { check: string; remedy: string }[] };
+  const { findings } = JSON.parse(out) as { findings: { check: string; hint: string }[] };
   const ofCluster = findings.filter(({ check }) => ['quorum', 'members'].includes(check));
-  expect(ofCluster.map(({ remedy }) => remedy)).toMatchSnapshot('doctor');
+  expect(ofCluster.map(({ hint }) => hint)).toMatchSnapshot('doctor');
 });
 
 it('a lock that is waited for without a limit is waited for, and what is missing is said', async () => {

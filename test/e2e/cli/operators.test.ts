@@ -200,7 +200,7 @@ describe('why', () => {
     expect(left).toEqual(mentioning(session, '"runaway"'));
     expect(stable((await run(...act)).err)).toMatchInlineSnapshot(`
       "error: no session <session>: it has ended, or never existed
-        remedy: list them with \`rollcall sessions\`"
+        hint: list them with \`rollcall sessions\`"
     `);
   });
 
@@ -236,12 +236,12 @@ describe('why', () => {
     expect(stable(err, { duration: DURATION, n: /\b(?!50\b)\d+\b/g })).toMatchInlineSnapshot(`
       "error: no instance web/kiled; did you mean web/killed?
         The record of web keeps the last 50 registrations that ended; it holds <n>, the oldest of <duration> ago.
-        remedy: list them with \`rollcall instances web\`, and who left with \`rollcall why web\`"
+        hint: list them with \`rollcall instances web\`, and who left with \`rollcall why web\`"
     `);
     expect(stable((await run('why', 'wbe/here')).err)).toMatchInlineSnapshot(`
       "error: no service 'wbe'; did you mean web?
         No instance has left wbe lately.
-        remedy: list them with \`rollcall services\`; a new one is there once its first server has registered"
+        hint: list them with \`rollcall services\`; a new one is there once its first server has registered"
     `);
   });
 
@@ -251,7 +251,7 @@ describe('why', () => {
     expect(stable(err)).toMatchInlineSnapshot(`
       "nope: 0 of 1 UP
       error: no service 'nope', after 3s
-        remedy: list them with \`rollcall services\`; a new one is there once its first server has registered"
+        hint: list them with \`rollcall services\`; a new one is there once its first server has registered"
     `);
     expect(err).not.toContain('rollcall instances nope');
   });
@@ -285,7 +285,7 @@ describe('drain', () => {
     expect(again.code).toBe(1);
     expect(stable(again.err)).toMatchInlineSnapshot(`
       "error: web/here is not drained: nothing to undo
-        remedy: see \`rollcall services show web\`"
+        hint: see \`rollcall services show web\`"
     `);
   });
 
@@ -295,7 +295,7 @@ describe('drain', () => {
     expect(code).toBe(1);
     expect(stable(err)).toMatchInlineSnapshot(`
       "error: this would drain all 3 instances that are UP: web: 0 of 3 remain UP; 1 subscriber
-        remedy: start other instances first, or add --force"
+        hint: start other instances first, or add --force"
     `);
     expect(err).toContain('--force');
     const forced = await lines('drain', ...all, '--reason', 'x', '--force');

@@ -60,7 +60,9 @@ test('member by member, from accept over prefer to require', async () => {
         secureContext,
       });
       return Number(
-        /^rollcall_door_plaintext\{door="client"\} (\d+)/m.exec(await answer.text())?.[1],
+        /^rollcall_listener_plaintext_connections\{door="client"\} (\d+)/m.exec(
+          await answer.text(),
+        )?.[1],
       );
     });
     return (await Promise.all(texts)).reduce((sum, count) => sum + (count || 0), 0);

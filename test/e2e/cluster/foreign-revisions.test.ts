@@ -151,7 +151,7 @@ test(
     await fill(unknowing, 'new');
     const watch = { path: '/here', afterRevision: revision };
     const subscribe = { service: 'new', afterRevision: revision };
-    const anew = { marked: true, otherHistory: true };
+    const anew = { marked: true, epochChanged: true };
     const expectTruth = async (caller: Caller) => {
       const { snapshot, history } = await caller.first(Tree.Watch, watch);
       expect(snapshot).toMatchObject(anew);

@@ -160,14 +160,14 @@ test(
     const refused = await processes.run('namespace', 'remove', 'brief');
     expect(stable(refused.err)).toMatchInlineSnapshot(`
       "error: NOT_EMPTY: namespace brief holds 1 nodes: delete them first, or with it
-        remedy: \`rollcall --namespace brief sessions\` names its clients; --recursive deletes its nodes with it"
+        hint: \`rollcall --namespace brief sessions\` names its clients; --recursive deletes its nodes with it"
     `);
     const removed = await processes.run('namespace', 'remove', 'brief', '--recursive');
     expect(removed).toMatchObject({ code: 0, err: '' });
     const gone = await processes.run('--namespace', 'brief', 'tree', 'ls', '/');
     expect(stable(gone.err)).toMatchInlineSnapshot(`
       "error: there is no namespace "brief"
-        remedy: see \`rollcall namespace list\`, or make it with \`rollcall namespace create\`"
+        hint: see \`rollcall namespace list\`, or make it with \`rollcall namespace create\`"
     `);
   },
   TIMEOUT_MS,

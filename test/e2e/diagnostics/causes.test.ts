@@ -1,6 +1,6 @@
 /**
  * Goal: whoever is told that something failed is told what helps against what did. Method: each cause of the table is made
- * true, with real members, certificates and disks, and the command must give its remedy. A cause without a test does not compile.
+ * true, with real members, certificates and disks, and the command must give its hint. A cause without a test does not compile.
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -62,13 +62,13 @@ const trusting = (...line: string[]): Promise<Ended> =>
 /** A member of its own, with such a certificate; asked at once, or when that is over. */
 async function askMemberWith({ hosts, goodForMs }: Certified): Promise<Ended> {
   using folder = new CertificateFolder();
-  const endsAt = Date.now() + (goodForMs ?? 0);
+  const expiresAt = Date.now() + (goodForMs ?? 0);
   await certify(folder, { hosts, days: (goodForMs ?? DAY_MS) / DAY_MS });
   const flags = ['--cluster', 'demo', '--tls-dir', folder.path];
   const cluster = await TestCluster.create({ members: 1, flags });
   cluster.start('r1');
   await untilListening(cluster.endpoints[0]!);
-  await sleep(endsAt - Date.now());
+  await sleep(expiresAt - Date.now());
   return await at(cluster, '--ca', join(folder.path, 'ca.crt'), 'services');
 }
 
@@ -153,12 +153,12 @@ const MADE: Readonly<Record<keyof typeof CAUSES, () => Promise<Ended>>> = {
 const ON_A_DISK: readonly string[] = ['readOnlyDisk', 'fullDisk'];
 
 test.for(Object.keys(MADE) as (keyof typeof CAUSES)[])(
-  '%s has its own remedy',
+  '%s has its own hint',
   { timeout: TIMEOUT_MS },
   async (name, context) => {
     needs(context, ON_A_DISK.includes(name) ? tmpfsMissing : undefined);
     const { code, err } = await MADE[name]();
-    expect(err).toContain(`: ${CAUSES[name].remedy}\n`);
+    expect(err).toContain(`: ${CAUSES[name].hint}\n`);
     expect(code).toBeGreaterThan(0);
   },
 );
@@ -174,11 +174,11 @@ test(
     const founders = `r1=127.0.0.1:${port}`;
     const serve = ['serve', '--name', 'r1', '--data', data, '--initial-members', founders];
     const { err } = await processes.run(...serve);
-    expect(err).toContain(CAUSES.readOnlyDisk.remedy);
-    expect(err).not.toContain(CAUSES.noRight.remedy);
+    expect(err).toContain(CAUSES.readOnlyDisk.hint);
+    expect(err).not.toContain(CAUSES.noRight.hint);
     expect(stable(err, { disk: disk.path })).toMatchInlineSnapshot(`
       "error: <disk> is on a read-only disk
-        remedy: that file system is read-only: it was mounted so, or the system made it so after a fault of the disk (see \`dmesg\`)"
+        hint: that file system is read-only: it was mounted so, or the system made it so after a fault of the disk (see \`dmesg\`)"
     `);
   },
   TIMEOUT_MS,

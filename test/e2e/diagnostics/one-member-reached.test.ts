@@ -132,7 +132,7 @@ test(
   LIMIT,
   async () => {
     const owner = ['--token-file', join(folder, 'r1', 'owner.token')];
-    const enforced = ['access', 'mode', 'enforce', '--accept-strangers-as-members', '--yes'];
+    const enforced = ['access', 'mode', 'enforce', '--allow-unauthenticated-peers', '--yes'];
     await on('r1', ...owner, 'access', 'grant', 'cert:ann', 'admin');
     expect(await on('r1', ...owner, ...enforced)).toMatchObject({ code: 0, err: '' });
     const { code, out, err } = await on('r1', ...owner, 'status');

@@ -56,7 +56,7 @@ test('a copy of a folder is no other member, and the folder it was copied from i
   expect(twin.code, twin.err).toBe(4);
   expect(stable(exitMessage(twin.err))).toMatchInlineSnapshot(`
     "error: WRONG_MEMBER: another process is r1 already, and answers at 127.0.0.1:<port>
-      remedy: if <tmp>/copy is not its directory, name that with --data"
+      hint: if <tmp>/copy is not its directory, name that with --data"
   `);
   expect((await statusOf(cluster)).code).toBe(0);
 });
@@ -94,7 +94,7 @@ test('a member of a build that is too old stops, says why here and there, and lo
     stable(exitMessage(log), { index: /(?<=entry )\d+/g, ...versions }),
   ).toMatchInlineSnapshot(`
     "error: NEWER_VERSION: entry <index> on this disk needs cluster version <next>, and this build knows <known>
-      remedy: start a newer build on <tmp>/r3: nothing there was changed"
+      hint: start a newer build on <tmp>/r3: nothing there was changed"
   `);
   expect(log).not.toMatch(/^\s+at /m);
   // For two seconds the others do not know.

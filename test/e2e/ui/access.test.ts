@@ -11,7 +11,7 @@ const rig = pageRig();
 async function close(cluster: TestCluster): Promise<void> {
   const at = ['--endpoints', cluster.endpoints.join(',')];
   const owner = ['--token-file', join(cluster.member('r1').dataDir, 'owner.token')];
-  const enforced = ['access', 'mode', 'enforce', '--accept-strangers-as-members', '--yes'];
+  const enforced = ['access', 'mode', 'enforce', '--allow-unauthenticated-peers', '--yes'];
   expect(await rig().processes.run(...at, ...owner, ...enforced)).toMatchObject({ code: 0 });
 }
 

@@ -11,7 +11,7 @@ test('`rollout status` and `calls` name the grant when reports of a read-only ca
   const token = await access.createToken('ann', { roles: ['admin'] });
   const reader = cluster.connect({ token: await access.createToken('bo', { roles: ['caller'] }) });
   const admin = cluster.connect({ token });
-  await admin.admin.access.setMode('enforce', { acceptStrangersAsMembers: true });
+  await admin.admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
   for (const id of ['7', '8'])
     await admin.register('web', { port: 80, address: '10.0.0.1' }, { id, tags: { version: id } });
   await begin(admin, 'web', { version: 'version=8', steps: [5, 100], everyMs: 60_000 });

@@ -26,8 +26,8 @@ function client(endpoints: string | readonly string[], options: ClientOptions) {
 }
 
 /** Two instances and the settings of a service, as a client that has closed left them. */
-async function leave(savedRolls: string): Promise<void> {
-  const caller = client(cluster.endpoints, { savedRolls });
+async function leave(cacheDir: string): Promise<void> {
+  const caller = client(cluster.endpoints, { cacheDir });
   const targets = [1, 2].map((port) => caller.register('s', { port }, { id: `i${port}` }));
   for (const registration of await Promise.all(targets)) onTestFinished(() => registration.close());
   await caller.admin.setService('s', { policy: 'round-robin' });
@@ -38,9 +38,9 @@ async function leave(savedRolls: string): Promise<void> {
 
 describe('without a member', () => {
   test('a client with a saved list is ready, picks, calls, and says how old that is', async () => {
-    const savedRolls = newFolder();
-    await leave(savedRolls);
-    const caller = client(NOWHERE, { savedRolls });
+    const cacheDir = newFolder();
+    await leave(cacheDir);
+    const caller = client(NOWHERE, { cacheDir });
     const discovery = await caller.discover('s').ready({ min: 2 });
     expect(discovery.state).toBe('STALE');
     expect(discovery.ageMs).toBeGreaterThanOrEqual(0);
@@ -52,9 +52,9 @@ describe('without a member', () => {
   });
 
   test('a client is not ready when fewer are UP in it than it wants', async () => {
-    const savedRolls = newFolder();
-    await leave(savedRolls);
-    const discovery = client(NOWHERE, { savedRolls }).discover('s');
+    const cacheDir = newFolder();
+    await leave(cacheDir);
+    const discovery = client(NOWHERE, { cacheDir }).discover('s');
     const ready = discovery.ready({ min: 3, timeoutMs: 200 });
     await expect(ready).rejects.toMatchObject({ code: 'TIMEOUT' });
   });
@@ -63,40 +63,38 @@ describe('without a member', () => {
     ['its option', { namespace: 'staging' }],
     ['its token', { token: `rct_staging/ci.${'s'.repeat(43)}` }],
   ])('a client in another namespace, by %s, is not served its list', async (_, options) => {
-    const savedRolls = newFolder();
-    await leave(savedRolls);
-    const discovery = client(NOWHERE, { savedRolls, ...options }).discover('s');
+    const cacheDir = newFolder();
+    await leave(cacheDir);
+    const discovery = client(NOWHERE, { cacheDir, ...options }).discover('s');
     await expect(discovery.ready({ timeoutMs: 200 })).rejects.toMatchObject({ code: 'TIMEOUT' });
     expect(discovery.instances).toEqual([]);
   });
 
   test('a client closes as quickly as ever, and leaves the file as it is', async () => {
-    const savedRolls = newFolder();
-    await leave(savedRolls);
-    const before = await new RollFiles(savedRolls).read(SUBJECT);
-    const caller = client(NOWHERE, { savedRolls });
+    const cacheDir = newFolder();
+    await leave(cacheDir);
+    const before = await new RollFiles(cacheDir).read(SUBJECT);
+    const caller = client(NOWHERE, { cacheDir });
     await caller.discover('s').ready();
     await caller.close();
-    expect(await new RollFiles(savedRolls).read(SUBJECT)).toEqual(before);
+    expect(await new RollFiles(cacheDir).read(SUBJECT)).toEqual(before);
   });
 });
 
 test('what a client leaves is of its cluster, at a revision, of a time', async () => {
-  const savedRolls = newFolder();
-  await leave(savedRolls);
-  const { roll } = (await new RollFiles(savedRolls).read(SUBJECT))!;
+  const cacheDir = newFolder();
+  await leave(cacheDir);
+  const { roll } = (await new RollFiles(cacheDir).read(SUBJECT))!;
   const { clusterId } = await client(cluster.endpoints, {}).status();
   expect(roll!.history).toBe(`${clusterId}.1`);
   expect(roll!.instances.map(({ id }) => id).sort()).toEqual(['i1', 'i2']);
   expect(roll!.revision).toBeGreaterThan(0);
   expect(Math.abs(Date.now() - roll!.currentAt)).toBeLessThan(60_000);
-  expect(readdirSync(savedRolls).length).toBe(1);
+  expect(readdirSync(cacheDir).length).toBe(1);
 });
 
 test('what is no folder is refused by name', () => {
-  for (const savedRolls of ['', 5 as never, null as never]) {
-    expect(() => connect(NOWHERE, { savedRolls })).toThrow(
-      errorWith('INVALID_ARGUMENT', 'savedRolls'),
-    );
+  for (const cacheDir of ['', 5 as never, null as never]) {
+    expect(() => connect(NOWHERE, { cacheDir })).toThrow(errorWith('INVALID_ARGUMENT', 'cacheDir'));
   }
 });

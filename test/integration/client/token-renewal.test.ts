@@ -28,7 +28,7 @@ beforeAll(async () => {
   await access.setIssuer('k8s', { issuer: issuer.url, audience: AUDIENCE });
   await access.setRoles('cert:ann', ['admin']);
   await access.setRoles('jwt:k8s:system:serviceaccount:prod:*', ['operator']);
-  await access.setMode('enforce', { acceptStrangersAsMembers: true });
+  await access.setMode('enforce', { allowUnauthenticatedPeers: true });
   folder = await mkdtemp(join(tmpdir(), 'rollcall-projected-'));
   process.env.ROLLCALL_TOKEN_FILE = join(folder, 'token');
 });

@@ -22,7 +22,7 @@ beforeAll(async () => {
   await admin.create('/config', 'x');
   caller = await admin.admin.access.createToken('shop', { roles: ['caller'] });
   await admin.admin.access.setRoles('cert:ann', ['admin']);
-  await admin.admin.access.setMode('enforce', { acceptStrangersAsMembers: true });
+  await admin.admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
 });
 
 afterAll(async () => {
@@ -119,7 +119,7 @@ test('a server whose token has ended is back on the roll with the next one', asy
   const terms = { id: 'a', sessionTimeoutMs: 2_000 };
   const registration = await client.register('web', { address: '10.0.0.1', port: 80 }, terms);
   const count = async () => (await admin.instances('web')).instances.length;
-  await access.remove('token', 'server1', { acceptLosses: true });
+  await access.remove('token', 'server1', { allowDeregistrations: true });
   await expect.poll(count, { timeout: PATIENCE_MS }).toBe(0);
   // The roll knows at once, the client once its session is over.
   await expect.poll(() => registration.state, { timeout: PATIENCE_MS }).toBe('REGISTERING');
@@ -146,7 +146,7 @@ test.each([
       const [web, value] = [client.discover('web'), client.value('/config')];
       await Promise.all([web.ready(), value.ready()]);
       const states = () => [web.state, value.state];
-      if (left === undefined) await access.remove('role', 'mine', { acceptLosses: true });
+      if (left === undefined) await access.remove('role', 'mine', { allowDeregistrations: true });
       else await access.setRole('mine', left);
       await expect.poll(states, soon).toEqual(['STALE', 'STALE']);
       expect([web.pick().id, value.value]).toEqual([a.id, 'x']);

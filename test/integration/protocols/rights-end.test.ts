@@ -37,7 +37,7 @@ test('a server whose role is taken leaves the roll, and is back by itself once i
   const client = cluster.connect({ token: server, timeoutMs: PATIENCE_MS });
   const own = await client.register('web', AT, { id: 'a' });
   await untilThere('a');
-  await ann.admin.access.setRoles('token:web', ['caller'], { acceptLosses: true });
+  await ann.admin.access.setRoles('token:web', ['caller'], { allowDeregistrations: true });
   await untilThere();
   const departures = await ann.admin.departures('web');
   expect(departures).toMatchObject([{ reason: 'revoked' }]);
@@ -55,7 +55,7 @@ test('so does one that registered over ZooKeeper’s protocol, though it pings o
   const { code } = await talk.do(...create('/services/web/b', JSON.stringify(AT), EPHEMERAL));
   expect(code).toBe(0);
   await untilThere('b');
-  await ann.admin.access.setRoles(user, ['caller'], { acceptLosses: true });
+  await ann.admin.access.setRoles(user, ['caller'], { allowDeregistrations: true });
   await untilThere();
 });
 
@@ -138,7 +138,7 @@ test('a token that is renewed stays good beside the new one for as long as was s
   const { access } = ann.admin;
   const client = cluster.connect({ token: server, timeoutMs: PATIENCE_MS });
   const own = await client.register('web', AT, { id: 'a', sessionTimeoutMs: 2_000 });
-  const next = await access.createToken('web', { roles: ['web'], formerMs: 3_600_000 });
+  const next = await access.createToken('web', { roles: ['web'], overlapMs: 3_600_000 });
   for (const token of [server, next]) {
     const other = cluster.connect({ token, timeoutMs: PATIENCE_MS });
     await (await other.register('web', AT, { id: 'b' })).close();

@@ -27,7 +27,7 @@ async function start(options: { readonly maxConnections?: number } = {}): Promis
 }
 
 const setRule = (rule: object) =>
-  harness.call(services.Access.SetRule, { rule, acceptStrangersAsMembers: true }, owner);
+  harness.call(services.Access.SetRule, { rule, allowUnauthenticatedPeers: true }, owner);
 
 async function enforce(): Promise<void> {
   await setRule({ kind: 'holder', name: 'cert:ann', roles: ['admin'] });

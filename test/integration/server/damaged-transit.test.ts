@@ -44,7 +44,7 @@ test('bytes flipped in a snapshot on its way', async () => {
   for (const proxy of proxies) proxy.flipWithinEvery(FLIP_BYTES);
   const member = await startMember(config);
   cluster.running.set(config.name, member);
-  await until(() => countLogged(cluster, config.name, 'state.unfetched') >= 2, 30_000);
+  await until(() => countLogged(cluster, config.name, 'state.fetch_failed') >= 2, 30_000);
   expect(coreOf(member).tree.get(`/large-${NODES - 1}`)).toBe(undefined);
   for (const proxy of proxies) {
     proxy.heal();

@@ -24,7 +24,7 @@ const MIB = 1024 * 1024;
 const MAX_CONNECTIONS = 2;
 /** They say what may be, and are as they were given. */
 const CONSTANT = new Set([
-  'rollcall_shared_limit',
+  'rollcall_resource_limit',
   'rollcall_build_info',
   'rollcall_cluster_info',
   // Always 1: its labels change, which test/e2e/cli/service-health.test.ts checks.
@@ -39,9 +39,9 @@ const CONSTANT = new Set([
  * read; others use this disk too.
  */
 const ELSEWHERE = new Set([
-  'rollcall_door_connections',
-  'rollcall_door_watches',
-  'rollcall_dns_questions_total',
+  'rollcall_listener_connections',
+  'rollcall_listener_watches',
+  'rollcall_dns_queries_total',
   'rollcall_digest_mismatches_total',
   'rollcall_disk_stalled_seconds',
   'rollcall_disk_free_bytes',
@@ -49,7 +49,7 @@ const ELSEWHERE = new Set([
   'rollcall_certificate_refused',
   'rollcall_backup_age_seconds',
   'rollcall_backup_interval_seconds',
-  'rollcall_access_lacks_total',
+  'rollcall_access_denials_total',
   'rollcall_access_tokens_expiring',
 ]);
 

@@ -113,7 +113,7 @@ test('two that differ while the third is away serve nothing until it is back and
   }
   await cluster.pass(20_000);
   expect([isSplit(wrong!), isSplit(right), wrong!.fencings]).toEqual([true, true, 0]);
-  const splits = cluster.said.filter(({ fields }) => fields.event === 'state.split');
+  const splits = cluster.said.filter(({ fields }) => fields.event === 'state.diverged');
   expect(splits.map(({ member }) => member).sort()).toEqual([right.name, wrong!.name].sort());
   expect(Object.keys((splits[0]!.fields as { digests?: object }).digests!)).toHaveLength(2);
   away!.start();

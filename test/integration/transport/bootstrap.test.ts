@@ -168,7 +168,7 @@ describe('founding meeting', () => {
     const [members, initialMembers] = await openAll('abc');
     const known = [12, 11, 13];
     const founded = await Promise.all(
-      members.map((one, i) => one.meet({ initialMembers, knownVersion: known[i]! })),
+      members.map((one, i) => one.meet({ initialMembers, maxSupportedVersion: known[i]! })),
     );
     expect(founded.map(({ version }) => version)).toEqual([11, 11, 11]);
     const [[newcomer]] = await openAll('d');

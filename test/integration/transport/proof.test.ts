@@ -38,7 +38,7 @@ const request = { ...nobody, generation: 1, mark: '', clusterName: '' };
 const CERTIFICATE_DATE = /\w{3} +\d+ [\d:]{8} \d{4} GMT/g;
 
 const askAt = (address: string, prover?: Prover) =>
-  askOnce({ address, method: PEER_SERVICE.Meet, request, timeoutMs: 2_000, prover });
+  askOnce({ address, method: PEER_SERVICE.Bootstrap, request, timeoutMs: 2_000, prover });
 
 /** Returns the error of a request that must be rejected, without the address. */
 const errorAt = (address: string, prover?: Prover) =>

@@ -138,7 +138,7 @@ describe('the peer port', () => {
   });
 
   it('takes no question that is longer than a founder could ask', async () => {
-    const { path, requestSerialize, responseDeserialize } = PEER_SERVICE.Meet;
+    const { path, requestSerialize, responseDeserialize } = PEER_SERVICE.Bootstrap;
     const founder = { name: 'x'.repeat(1_000), id: 'x', peerAddress: 'x:1' };
     const nobody = { name: 'b', memberId: 'b', clusterId: '', protocolVersion: 1, generation: 1 };
     const question = {

@@ -1,4 +1,4 @@
-/** The CLI selects a remedy from the error that a member returns. */
+/** The CLI selects a hint from the error that a member returns. */
 import { describe, expect, it } from 'vitest';
 import { CAUSES, describeFailure } from '../../../src/cli/errors.js';
 import { startTestCluster } from '../../../src/testing/index.js';
@@ -8,13 +8,13 @@ import { PATIENCE_MS } from '../../support/patience.js';
 const WHERE = '127.0.0.1:8655';
 
 describe('failures on the command line', () => {
-  it('selects the remedy for an expired token by the reason that the member sends', async () => {
+  it('selects the hint for an expired token by the reason that the member sends', async () => {
     await using cluster = await startTestCluster({ members: 1 });
     const { access } = cluster.connect({ timeoutMs: PATIENCE_MS }).admin;
     const token = await access.createToken('old', { roles: ['caller'], ttlMs: 1 });
     await using client = connect(cluster.endpoints, { token, failFast: true });
     const request = () => client.services().catch((error: unknown) => error);
     await expect.poll(request).toMatchObject({ code: 'UNAUTHENTICATED', reason: 'TOKEN_EXPIRED' });
-    expect(describeFailure(await request(), WHERE).remedy).toBe(CAUSES.tokenEnded.remedy);
+    expect(describeFailure(await request(), WHERE).hint).toBe(CAUSES.tokenEnded.hint);
   });
 });

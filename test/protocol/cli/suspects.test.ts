@@ -53,7 +53,7 @@ const suspects = async () => (await harness.call(Catalog.Suspects, { service }))
 
 async function addSuspects(ids: string, expected: 'served' | 'unserved', version = '7') {
   for (const id of ids)
-    await harness.call(Catalog.Keep, { ...instance(id, version), ttlMs: 2_000 });
+    await harness.call(Catalog.RegisterTtl, { ...instance(id, version), ttlMs: 2_000 });
   await harness.advanceUntil(async () => {
     const matching = (await suspects()).filter(({ served }) => served === (expected === 'served'));
     return matching.length === ids.length;
@@ -153,7 +153,7 @@ describe('split, when the old version has only unlisted suspects', () => {
   });
 
   it('moves traffic to it only with --yes', async () => {
-    const refusal = { remedy: mentioning('--yes') };
+    const refusal = { hint: mentioning('--yes') };
     await expect(rollcall('split web version=8 --weight 0')).rejects.toMatchObject(refusal);
     expect(await weight()).toBe('100');
     await rollcall('split web version=8 --weight 0 --yes');
@@ -170,7 +170,7 @@ describe('split, when the old version has only unlisted suspects', () => {
   });
 
   it('asks for confirmation before a new split gives those suspects a share', async () => {
-    const refusal = { remedy: mentioning('--yes') };
+    const refusal = { hint: mentioning('--yes') };
     await expect(rollcall('split web version=7 --weight 5')).rejects.toMatchObject(refusal);
   });
 });

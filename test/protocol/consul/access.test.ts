@@ -46,7 +46,7 @@ beforeAll(async () => {
     tokens[name] = await access.createToken(name, { roles: [name] });
   }
   await admin.admin.createNamespace('staging');
-  await access.setMode('enforce', { acceptStrangersAsMembers: true, acceptLosses: true });
+  await access.setMode('enforce', { allowUnauthenticatedPeers: true, allowDeregistrations: true });
   for (const [name, token, query] of [
     ['web', 'web', ''],
     ['db', 'admin', ''],

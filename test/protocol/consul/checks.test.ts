@@ -116,7 +116,7 @@ test('where rules are enforced, members look after whoever may register', async 
   await access.setRole('server', ['register guarded']);
   const token = await access.createToken('server', { roles: ['server'] });
   const team = await access.createToken('reader', { roles: ['caller'] });
-  const accepted = { acceptStrangersAsMembers: true, acceptLosses: true };
+  const accepted = { allowUnauthenticatedPeers: true, allowDeregistrations: true };
   await owner.admin.access.setMode('enforce', accepted);
 
   const { server, port } = await serve((_, response) => response.end());

@@ -26,7 +26,7 @@ const WEB = { service, id: 'a', address: '10.0.0.1', port: 80 };
 const ZOOKEEPER_USER = `digest:web:${createHash('sha1').update('web:secret').digest('base64')}`;
 const EPHEMERAL = 1;
 const HOUR_MS = 3_600_000;
-const FORCED = { acceptLosses: true };
+const FORCED = { allowDeregistrations: true };
 
 async function setUp(roles = ['registrar']) {
   const cluster = await startMembers(1);
@@ -37,7 +37,7 @@ async function setUp(roles = ['registrar']) {
   await access.setRole('registrar', ['register web', 'read /services']);
   const token = await access.createToken('web', { roles });
   await access.setRoles(ZOOKEEPER_USER, roles);
-  await access.setMode('enforce', { ...FORCED, acceptStrangersAsMembers: true });
+  await access.setMode('enforce', { ...FORCED, allowUnauthenticatedPeers: true });
   const instances = async () => (await admin.instances(service)).instances;
   const untilUp = () => cluster.advanceUntil(async () => (await instances())[0]?.state === 'UP');
   const untilGone = () => cluster.advanceUntil(async () => (await instances()).length === 0);
@@ -117,7 +117,7 @@ async function commandLine({ at, token }: Context): Promise<void> {
 }
 
 async function hold({ at, token }: Context): Promise<void> {
-  const { path, requestSerialize, responseDeserialize } = Catalog.Hold;
+  const { path, requestSerialize, responseDeserialize } = Catalog.RegisterStream;
   const metadata = Metadata.fromHttp2Headers(bearer(token));
   const call = at.channel.makeServerStreamRequest(
     path,
@@ -160,8 +160,8 @@ async function zookeeper({ at, time }: Context): Promise<void> {
 }
 
 const WITHOUT_CONNECTION: Readonly<Record<string, Register>> = {
-  Keep: ({ at, token }) =>
-    callOn(at.channel, Catalog.Keep, { ...WEB, ttlMs: TTL_MS }, bearer(token)),
+  RegisterTtl: ({ at, token }) =>
+    callOn(at.channel, Catalog.RegisterTtl, { ...WEB, ttlMs: TTL_MS }, bearer(token)),
   REST: (context) => rest(context),
   Eureka: ({ at, token }) => {
     const body = { instance: { instanceId: 'a', ipAddr: WEB.address, port: 80 } };
@@ -177,7 +177,7 @@ const WITHOUT_CONNECTION: Readonly<Record<string, Register>> = {
 const WITH_TOKEN: Readonly<Record<string, Register>> = {
   SDK: ({ at, token }) => clientOf(at, token).register(service, { address: WEB.address, port: 80 }),
   'rollcall register': commandLine,
-  Hold: hold,
+  RegisterStream: hold,
   mirror,
   ...WITHOUT_CONNECTION,
 };
@@ -230,12 +230,12 @@ describe.each(Object.entries(WITHOUT_CONNECTION))('%s: the instance leaves', (_,
     const { time, access } = context;
     await register(context);
     await context.untilUp();
-    const endsAt = time.wallMs() + 10_000;
-    const ttlMs = endsAt - Date.now();
-    await access.createToken('web', { roles: ['registrar'], ttlMs, formerMs: HOUR_MS });
+    const expiresAt = time.wallMs() + 10_000;
+    const ttlMs = expiresAt - Date.now();
+    await access.createToken('web', { roles: ['registrar'], ttlMs, overlapMs: HOUR_MS });
     await time.advance(5_000);
     expect(await context.instances()).toHaveLength(1);
-    await time.advance(endsAt - time.wallMs());
+    await time.advance(expiresAt - time.wallMs());
     await expectGone(context);
     const departures = await context.admin.admin.departures(service);
     expect(departures.at(-1)).toMatchObject({ why: TOKEN_EXPIRED });
@@ -248,7 +248,7 @@ test('a checked instance of the new secret of a leaked token survives a later ro
   const token = await access.createToken('web', { roles: ['registrar'] });
   await consulChecked('HTTP')({ ...context, token });
   await context.untilUp();
-  await access.createToken('web', { roles: ['registrar'], formerMs: 1 });
+  await access.createToken('web', { roles: ['registrar'], overlapMs: 1 });
   await time.advance(2 * GOAL_MS);
   expect(await instances()).toMatchObject([{ state: 'UP' }]);
 });
@@ -263,7 +263,7 @@ test('an unlisted suspect of a leaked token is not listed again, even after a ro
   await rest(context, { ttlMs: 2_000 });
   await advanceUntil(async () => (await instances()).length === 2);
   await access.createToken('web', { roles: ['registrar'] });
-  await access.createToken('web', { roles: ['registrar'], formerMs: HOUR_MS });
+  await access.createToken('web', { roles: ['registrar'], overlapMs: HOUR_MS });
   await time.advanceUntil(Promise.all(others.map((other) => other.close())));
   await time.advance(GOAL_MS);
   expect(await instances()).toEqual([]);

@@ -30,7 +30,7 @@ beforeAll(async () => {
   harness = await Harness.start({ further });
   await using founder = connect(harness.address);
   adminToken = await founder.admin.access.createToken('admin', { roles: ['admin'] });
-  await clientOf(adminToken).admin.access.setMode('enforce', { acceptStrangersAsMembers: true });
+  await clientOf(adminToken).admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
 });
 
 afterAll(async () => {
@@ -117,7 +117,7 @@ describe('through the SDK, a service token', () => {
   test('is one rule, also after a rotation, and leaves none when it is revoked', async () => {
     const { access } = (await createNamespace('rules')).admin.admin;
     const rules = async () => (await access.rules()).filter(({ kind }) => kind !== 'mode');
-    await access.createToken('web', { service: 'web', formerMs: 60_000 });
+    await access.createToken('web', { service: 'web', overlapMs: 60_000 });
     expect(await rules()).toMatchObject([{ kind: 'token', name: 'web', roles: ['service:web'] }]);
     await access.remove('token', 'web');
     expect(await rules()).toEqual([]);

@@ -36,10 +36,10 @@ function statusOf(call: Promise<unknown>): Promise<number> {
 const GRPC: Protocol = {
   register: ({ channel }, address, options) => {
     const message = { service, id: 'a', address, port: 80, ttlMs: TTL_MS, ...options };
-    return statusOf(callOn(channel, Catalog.Keep, message));
+    return statusOf(callOn(channel, Catalog.RegisterTtl, message));
   },
   leave: ({ channel }, address) =>
-    statusOf(callOn(channel, Catalog.Leave, { service, id: 'a', address, port: 80 })),
+    statusOf(callOn(channel, Catalog.DeregisterTtl, { service, id: 'a', address, port: 80 })),
 };
 
 const eurekaUrl = (at: Listeners) => `${at.eureka}/eureka/apps/WEB`;
@@ -166,7 +166,7 @@ describe('where addresses have the roles, a client that may only read', () => {
     const { access } = admin.admin;
     await access.setRoles(`ip:${FIRST}`, ['service']);
     await access.setRoles('anonymous', ['caller']);
-    await access.setMode('enforce', { acceptStrangersAsMembers: true });
+    await access.setMode('enforce', { allowUnauthenticatedPeers: true });
     return cluster;
   }
 

@@ -29,7 +29,7 @@ const codesOf = (...names: string[]) =>
 
 async function reported(): Promise<number> {
   const text = await harness.member.metrics.registry.metrics();
-  return Number(/^rollcall_access_lacks_total\{result="reported"\} (\d+)/m.exec(text)?.[1] ?? 0);
+  return Number(/^rollcall_access_denials_total\{result="reported"\} (\d+)/m.exec(text)?.[1] ?? 0);
 }
 
 test('rules that are tried out refuse nobody, and say whom they would refuse', async () => {
@@ -41,7 +41,7 @@ test('rules that are tried out refuse nobody, and say whom they would refuse', a
 
 test('where rules are enforced a network needs a role, and has what the role gives it', async () => {
   const { access } = roll.admin;
-  await access.setMode('enforce', { acceptStrangersAsMembers: true });
+  await access.setMode('enforce', { allowUnauthenticatedPeers: true });
   expect(await codesOf('web', 'db', 'nobody')).toEqual(['REFUSED', 'REFUSED', 'REFUSED']);
   await access.setRole('proxies', ['read web']);
   await access.setRoles('ip:127.0.0.0/8', ['proxies']);

@@ -2,7 +2,7 @@
 import { credentials, Client as GrpcClient } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
-import type { AskMemberResponse } from '../../../src/gen/index.js';
+import type { ForwardToMemberResponse } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { errorWith } from '../../support/errors.js';
@@ -49,8 +49,8 @@ test.each([
   ['Callers', Buffer.from('nonsense'), ['Callers']],
 ])('%s with %j is refused, and nothing is done', async (method, request, mentions) => {
   const raw = new GrpcClient(cluster.members[0]!.endpoint, credentials.createInsecure());
-  const { path, requestSerialize, responseDeserialize } = services.Cluster.AskMember;
-  const answer = await new Promise<AskMemberResponse>((resolve, reject) =>
+  const { path, requestSerialize, responseDeserialize } = services.Cluster.ForwardToMember;
+  const answer = await new Promise<ForwardToMemberResponse>((resolve, reject) =>
     raw.makeUnaryRequest(
       ...([path, requestSerialize, responseDeserialize] as const),
       { member: 'r2', method, request },

@@ -92,15 +92,15 @@ describe('requests that make no sense', () => {
       ['session 0', first({ attach: { secret } }), 'SESSION_EXPIRED'],
       ['session 2^53−1', first({ attach: { session: most, secret } }), 'SESSION_EXPIRED'],
       ['revoke 2^53−1', of(Sessions.Revoke, { session: most }), 'SESSION_EXPIRED'],
-      ['port 0', of(Catalog.Hold, { service: 'f9' }), 'INVALID_ARGUMENT'],
+      ['port 0', of(Catalog.RegisterStream, { service: 'f9' }), 'INVALID_ARGUMENT'],
       [
-        'tag consul in Hold',
-        of(Catalog.Hold, { service: 'f9', port: 1, tags: { consul: '' } }),
+        'tag consul in RegisterStream',
+        of(Catalog.RegisterStream, { service: 'f9', port: 1, tags: { consul: '' } }),
         'INVALID_ARGUMENT',
       ],
       [
-        'tag eureka in Keep',
-        of(Catalog.Keep, { service: 'f9', port: 1, tags: { eureka: '' } }),
+        'tag eureka in RegisterTtl',
+        of(Catalog.RegisterTtl, { service: 'f9', port: 1, tags: { eureka: '' } }),
         'INVALID_ARGUMENT',
       ],
       [
@@ -108,7 +108,11 @@ describe('requests that make no sense', () => {
         of(Catalog.Register, { service: 'f9', port: 1, static: true, tags: { consul: '' } }),
         'INVALID_ARGUMENT',
       ],
-      ['port 65536', of(Catalog.Hold, { service: 'f9', port: 65_536 }), 'INVALID_ARGUMENT'],
+      [
+        'port 65536',
+        of(Catalog.RegisterStream, { service: 'f9', port: 65_536 }),
+        'INVALID_ARGUMENT',
+      ],
       [
         'percent 101',
         of(Catalog.SetService, { service: 'f9', settings: { minimumHealthy: 101 } }),
@@ -131,7 +135,11 @@ describe('requests that make no sense', () => {
       ['kind 9', of(Tree.Create, { path: '/f10', kind: 9 }), 'INVALID_ARGUMENT'],
       ['consistency 9', of(Tree.Get, { path: '/', consistency: 9 }), 'INVALID_ARGUMENT'],
       ['scope 9', of(Tree.Watch, { path: '/', scope: 9 }), 'INVALID_ARGUMENT'],
-      ['state 9', of(Catalog.Hold, { service: 'f10', port: 1, state: 9 }), 'INVALID_ARGUMENT'],
+      [
+        'state 9',
+        of(Catalog.RegisterStream, { service: 'f10', port: 1, state: 9 }),
+        'INVALID_ARGUMENT',
+      ],
       [
         'filter 9',
         of(Catalog.Subscribe, { service: 'f10', filter: { states: [9] } }),
@@ -164,11 +172,11 @@ describe('requests that make no sense', () => {
     for (const afterRevision of [2 ** 40, Number.MAX_SAFE_INTEGER]) {
       const watch = thrower.harness.follow(Tree.Watch, { path: '/kept', afterRevision });
       const { snapshot } = await watch.next();
-      expect(snapshot).toMatchObject({ marked: true, otherHistory: true, complete: true });
+      expect(snapshot).toMatchObject({ marked: true, epochChanged: true, complete: true });
       expect(snapshot!.nodes[0]!.node!.data.toString()).toBe('kept');
       watch.cancel();
       const roll = thrower.harness.follow(Catalog.Subscribe, { service: 'f11', afterRevision });
-      expect((await roll.next()).snapshot).toMatchObject({ marked: true, otherHistory: true });
+      expect((await roll.next()).snapshot).toMatchObject({ marked: true, epochChanged: true });
       roll.cancel();
     }
     const floor = { path: '/kept', consistency: 1, floor: 2 ** 40 };

@@ -87,9 +87,11 @@ describe('what stood at a path', () => {
     ]);
     expect(values.map(({ data }) => Buffer.from(data).toString())).toEqual(['two', 'one']);
     const value = values[0]!.revision;
-    expect(await harness.call(Tree.Forget, { path, value, ...by })).toMatchObject({ values: 1 });
+    expect(await harness.call(Tree.PurgeHistory, { path, value, ...by })).toMatchObject({
+      values: 1,
+    });
     expect((await harness.call(Tree.History, { path })).values).toHaveLength(1);
-    const again = harness.call(Tree.Forget, { path, value, ...by });
+    const again = harness.call(Tree.PurgeHistory, { path, value, ...by });
     await expect(again).rejects.toMatchObject(refused(status.NOT_FOUND));
   });
 });
@@ -186,11 +188,11 @@ describe('services', () => {
     expect(registered.instance).toMatchObject({ overridden: true, state: 3, override });
     const listed = await harness.call(Catalog.Instances, { service: 'o' });
     expect(listed.instances[0]).toMatchObject({ overridden: true, override });
-    const hold = harness.follow(Catalog.Hold, { ...instance, takeover: true });
+    const hold = harness.follow(Catalog.RegisterStream, { ...instance, takeover: true });
     expect((await hold.next()).instance).toMatchObject({ overridden: true, override });
     const all = await harness.call(Catalog.Overrides, {});
     expect(all.overrides).toMatchObject([{ service: 'o', id: 'x', override }]);
-    await harness.call(Catalog.LiftOverride, { service: 'o', id: 'x', who: 'ann' });
+    await harness.call(Catalog.DeleteOverride, { service: 'o', id: 'x', who: 'ann' });
     const lifted = await hold.next();
     expect(lifted.instance).toMatchObject({ overridden: false, override: undefined, state: 2 });
     hold.cancel();
@@ -213,7 +215,7 @@ describe('services', () => {
 
   it('remember who left, why and through which member', async () => {
     const label = 'job 7';
-    const hold = harness.follow(Catalog.Hold, { service: 'd', id: 'x', port: 1, label });
+    const hold = harness.follow(Catalog.RegisterStream, { service: 'd', id: 'x', port: 1, label });
     await hold.next();
     const { sessions } = await harness.call(Sessions.List, {});
     expect(sessions.map((session) => session.label)).toContain(label);

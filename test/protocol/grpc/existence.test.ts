@@ -22,7 +22,7 @@ let harness: Harness;
 let session: Readonly<Record<string, number>>;
 
 const setRule = (rule: object, headers = {}) =>
-  harness.call(services.Access.SetRule, { rule, acceptStrangersAsMembers: true }, headers);
+  harness.call(services.Access.SetRule, { rule, allowUnauthenticatedPeers: true }, headers);
 
 beforeAll(async () => {
   harness = await Harness.start();
@@ -67,7 +67,7 @@ const CALLS: readonly (readonly [string, object, Asked])[] = [
   ['Tree.List with all below', Tree.List, (name) => ({ ...at(name), recursive: true })],
   ['Tree.GetAcl', Tree.GetAcl, at],
   ['Tree.History', Tree.History, at],
-  ['Tree.Forget', Tree.Forget, at],
+  ['Tree.PurgeHistory', Tree.PurgeHistory, at],
   ['Tree.SetAcl', Tree.SetAcl, (name) => ({ ...at(name), acl: ACL })],
   ['Tree.SetQuota', Tree.SetQuota, (name) => ({ ...at(name), nodesMax: 1 })],
   [
@@ -84,7 +84,7 @@ const CALLS: readonly (readonly [string, object, Asked])[] = [
   ['Catalog.GetService', Catalog.GetService, of],
   ['Catalog.SetService', Catalog.SetService, of],
   ['Catalog.SetOverride', Catalog.SetOverride, (name) => ({ ...one(name), action: 'drain' })],
-  ['Catalog.LiftOverride', Catalog.LiftOverride, one],
+  ['Catalog.DeleteOverride', Catalog.DeleteOverride, one],
   ['Catalog.Overrides', Catalog.Overrides, of],
   ['Catalog.Suspects', Catalog.Suspects, of],
   ['Catalog.Departures', Catalog.Departures, of],
@@ -117,7 +117,7 @@ const CALLS: readonly (readonly [string, object, Asked])[] = [
 const STREAMS: readonly (readonly [string, object, Asked])[] = [
   ['Tree.Watch', Tree.Watch, at],
   ['Catalog.Subscribe', Catalog.Subscribe, of],
-  ['Catalog.Hold', Catalog.Hold, (name) => ({ ...one(name), port: 1 })],
+  ['Catalog.RegisterStream', Catalog.RegisterStream, (name) => ({ ...one(name), port: 1 })],
 ];
 type Any = Method<object, object>;
 

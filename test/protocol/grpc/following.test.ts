@@ -1,6 +1,6 @@
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { ChangeType, HoldState, type SubscribeResponse } from '../../../src/gen/index.js';
+import { ChangeType, RegistrationStatus, type SubscribeResponse } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { eventually, Harness, type Incoming } from '../../support/protocols/grpc/harness.js';
 
@@ -74,7 +74,12 @@ describe('Catalog.Subscribe', () => {
   it('shows the roll, then joins, changes and leaves with their reasons', async () => {
     const roll = harness.follow(Catalog.Subscribe, { service: 'c1' });
     expect((await shown(roll)).snapshot?.instances).toEqual([]);
-    const hold = harness.follow(Catalog.Hold, { service: 'c1', id: 'h', port: 1, graceMs: 250 });
+    const hold = harness.follow(Catalog.RegisterStream, {
+      service: 'c1',
+      id: 'h',
+      port: 1,
+      graceMs: 250,
+    });
     await hold.next();
     expect(await changes(roll)).toEqual([[JOIN, 'h', '']]);
     hold.cancel();
@@ -138,12 +143,16 @@ describe('Catalog.Subscribe', () => {
   });
 });
 
-describe('Catalog.Hold', () => {
+describe('Catalog.RegisterStream', () => {
   it('registers with the address of the caller for as long as the call lives', async () => {
-    const hold = harness.follow(Catalog.Hold, { service: 'h1', port: 9090, graceMs: 250 });
+    const hold = harness.follow(Catalog.RegisterStream, {
+      service: 'h1',
+      port: 9090,
+      graceMs: 250,
+    });
     const first = await hold.next();
     expect(first).toMatchObject({
-      hold: HoldState.HELD,
+      hold: RegistrationStatus.HELD,
       instance: { id: '127.0.0.1-9090', address: '127.0.0.1', port: 9090 },
     });
     const listed = await harness.call(Catalog.Instances, { service: 'h1' });
@@ -155,7 +164,7 @@ describe('Catalog.Hold', () => {
   });
 
   it('outlives its grace many times over while the call is open', async () => {
-    const hold = harness.follow(Catalog.Hold, {
+    const hold = harness.follow(Catalog.RegisterStream, {
       service: 'h2',
       port: 1,
       sessionTimeoutMs: 2_000,
@@ -170,29 +179,31 @@ describe('Catalog.Hold', () => {
 
   it('says REPLACED and ends when another registration takes the id', async () => {
     const request = { service: 'h3', id: 'same', address: '10.0.0.1', port: 1 };
-    const first = harness.follow(Catalog.Hold, request);
+    const first = harness.follow(Catalog.RegisterStream, request);
     await first.next();
-    const refused = await harness.follow(Catalog.Hold, { ...request, port: 2 }).end();
+    const refused = await harness.follow(Catalog.RegisterStream, { ...request, port: 2 }).end();
     expect(refused?.detail?.code).toBe('ID_IN_USE');
-    const second = harness.follow(Catalog.Hold, { ...request, port: 2, takeover: true });
-    expect((await second.next()).hold).toBe(HoldState.HELD);
-    expect((await first.next((each) => each.hold === HoldState.REPLACED)).instance?.port).toBe(2);
+    const second = harness.follow(Catalog.RegisterStream, { ...request, port: 2, takeover: true });
+    expect((await second.next()).hold).toBe(RegistrationStatus.HELD);
+    expect(
+      (await first.next((each) => each.hold === RegistrationStatus.REPLACED)).instance?.port,
+    ).toBe(2);
     expect((await first.end())?.detail?.code).toBe('REPLACED');
     second.cancel();
   });
 
   it('ends when somebody deregisters the instance', async () => {
-    const hold = harness.follow(Catalog.Hold, { service: 'h4', id: 'x', port: 1 });
+    const hold = harness.follow(Catalog.RegisterStream, { service: 'h4', id: 'x', port: 1 });
     await hold.next();
     await harness.call(Catalog.Deregister, { service: 'h4', id: 'x' });
     expect((await hold.end())?.detail?.code).toBe('DEREGISTERED');
   });
 
   it('refuses what can never be registered', async () => {
-    const noPort = await harness.follow(Catalog.Hold, { service: 'h6' }).end();
+    const noPort = await harness.follow(Catalog.RegisterStream, { service: 'h6' }).end();
     expect(noPort?.detail?.code).toBe('INVALID_ARGUMENT');
     const terms = { service: 'h6', port: 1, sessionTimeoutMs: 1 };
-    const brief = await harness.follow(Catalog.Hold, terms).end();
+    const brief = await harness.follow(Catalog.RegisterStream, terms).end();
     expect(brief?.detail?.code).toBe('INVALID_ARGUMENT');
     await eventually(() => harness.member.service.status().hasQuorum);
   });

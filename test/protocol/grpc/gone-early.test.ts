@@ -43,8 +43,8 @@ const CALLS = [
   ['/rollcall.v1.Tree/Watch', framed(codec('WatchRequest').encode({ path: '/' }))],
   ['/rollcall.v1.Catalog/Subscribe', framed(codec('SubscribeRequest').encode({ service: 's' }))],
   [
-    '/rollcall.v1.Catalog/Hold',
-    framed(codec('HoldRequest').encode({ service: 's', id: 'a', port: 1 })),
+    '/rollcall.v1.Catalog/RegisterStream',
+    framed(codec('RegisterStreamRequest').encode({ service: 's', id: 'a', port: 1 })),
   ],
 ] as const;
 

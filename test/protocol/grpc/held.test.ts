@@ -21,7 +21,7 @@ beforeAll(async () => {
 afterAll(() => harness.stop());
 
 const hold = (service: string, more: object = {}) =>
-  harness.follow(Catalog.Hold, { service, ...PLACE, ...LASTING, ...more });
+  harness.follow(Catalog.RegisterStream, { service, ...PLACE, ...LASTING, ...more });
 
 async function instancesOf(service: string) {
   return (await harness.call(Catalog.Instances, { service })).instances;
@@ -46,10 +46,15 @@ async function holdRaw(service: string, headers: object = {}) {
   const socket = openSocket({ host: host!, port: Number(port) });
   const session = connect(`http://${harness.address}`, { createConnection: () => socket });
   session.on('error', () => {});
-  const path = { ':path': Catalog.Hold.path, ':method': 'POST', te: 'trailers' };
+  const path = { ':path': Catalog.RegisterStream.path, ':method': 'POST', te: 'trailers' };
   const call = session.request({ ...path, 'content-type': 'application/grpc+proto', ...headers });
   call.on('error', () => {});
-  const body = codec('HoldRequest').encode({ service, ...PLACE, ...LASTING, graceMs: 250 });
+  const body = codec('RegisterStreamRequest').encode({
+    service,
+    ...PLACE,
+    ...LASTING,
+    graceMs: 250,
+  });
   const head = Buffer.alloc(5);
   head.writeUInt32BE(body.length, 1);
   call.end(Buffer.concat([head, body]));

@@ -107,7 +107,7 @@ describe('every answer names its history', () => {
     const watch = follow(Tree.Watch, { path: '/a', snapshot: true });
     const roll = follow(Catalog.Subscribe, { service: 'told' });
     const first = [await watch.next(), await roll.next()];
-    const hold = follow(Catalog.Hold, { service: 'told', port: 80 });
+    const hold = follow(Catalog.RegisterStream, { service: 'told', port: 80 });
     first.push((await hold.next()) as never);
     expect(first.map(({ history }) => history)).toEqual([own, own, own]);
     await harness.call(Tree.Set, { path: '/a' });
@@ -145,14 +145,14 @@ describe('what is meant for another history', () => {
     for (const afterRevision of [1, 2 ** 40]) {
       const watch = follow(Tree.Watch, { path: '/a', afterRevision }, OTHER);
       const roll = follow(Catalog.Subscribe, { service: 'told', afterRevision }, OTHER);
-      const anew = { marked: true, otherHistory: true };
+      const anew = { marked: true, epochChanged: true };
       expect(await watch.next()).toMatchObject({ history: own, snapshot: anew });
       expect(await roll.next()).toMatchObject({ history: own, snapshot: anew });
       watch.cancel();
       roll.cancel();
     }
     const same = follow(Tree.Watch, { path: '/a', afterRevision: 1 }, own);
-    expect((await same.next()).snapshot?.otherHistory).not.toBe(true);
+    expect((await same.next()).snapshot?.epochChanged).not.toBe(true);
     same.cancel();
   });
 

@@ -27,7 +27,7 @@ afterAll(() => Promise.all([harness.stop(), issuer.stop()]));
 
 const bearing = (token: string): Headers => ({ authorization: `Bearer ${token}` });
 const setRule = (rule: object) =>
-  harness.call(services.Access.SetRule, { rule, acceptStrangersAsMembers: true }, owner);
+  harness.call(services.Access.SetRule, { rule, allowUnauthenticatedPeers: true }, owner);
 const trust = () =>
   setRule({ kind: 'issuer', name: 'corp', issuer: issuer.url, audience: AUDIENCE });
 

@@ -13,7 +13,7 @@ const { call, instancesOf, departureOf } = useKeepCluster();
 describe('a registration that is said again', () => {
   test('through every member at once is one registration', async () => {
     const said = { ...LASTING, service: 'crowded' };
-    const all = Array.from({ length: 30 }, () => call(Catalog.Keep, said));
+    const all = Array.from({ length: 30 }, () => call(Catalog.RegisterTtl, said));
     const places = new Set((await Promise.all(all)).map(({ instance }) => instance!.sequence));
     expect(places.size).toBe(1);
     expect(await instancesOf('crowded')).toHaveLength(1);
@@ -22,8 +22,8 @@ describe('a registration that is said again', () => {
 
   test('says what has changed', async () => {
     const said = { ...LASTING, service: 'changing' };
-    await call(Catalog.Keep, said);
-    await call(Catalog.Keep, { ...said, state: DRAINING, tags: { version: '2' } });
+    await call(Catalog.RegisterTtl, said);
+    await call(Catalog.RegisterTtl, { ...said, state: DRAINING, tags: { version: '2' } });
     const changed = { state: DRAINING, tags: { version: '2' }, sequence: expect.any(Number) };
     expect(await instancesOf('changing')).toMatchObject([changed]);
     expect((await call(Catalog.Departures, { service: 'changing' })).departures).toEqual([]);
@@ -33,43 +33,43 @@ describe('a registration that is said again', () => {
 describe('a place', () => {
   test('is not taken from a server elsewhere that is alive, unless that is wanted', async () => {
     const said = { ...LASTING, service: 'placed' };
-    await call(Catalog.Keep, said);
+    await call(Catalog.RegisterTtl, said);
     const elsewhere = { ...said, address: '10.0.0.2' };
     const inUse = { detail: { code: 'ID_IN_USE' } };
-    await expect(call(Catalog.Keep, elsewhere)).rejects.toMatchObject(inUse);
-    await call(Catalog.Keep, { ...elsewhere, takeover: true });
+    await expect(call(Catalog.RegisterTtl, elsewhere)).rejects.toMatchObject(inUse);
+    await call(Catalog.RegisterTtl, { ...elsewhere, takeover: true });
     expect(await instancesOf('placed')).toMatchObject([{ address: '10.0.0.2' }]);
   });
 
   test('is refused to another port of the same address, unless takeover is set', async () => {
     const first = { ...LASTING, service: 'same-host' };
-    await call(Catalog.Keep, first);
+    await call(Catalog.RegisterTtl, first);
     const second = { ...first, port: first.port + 1 };
     const inUse = { detail: { code: 'ID_IN_USE' } };
-    await expect(call(Catalog.Keep, second)).rejects.toMatchObject(inUse);
+    await expect(call(Catalog.RegisterTtl, second)).rejects.toMatchObject(inUse);
     expect(await instancesOf('same-host')).toMatchObject([{ port: first.port }]);
-    await call(Catalog.Keep, { ...second, takeover: true });
+    await call(Catalog.RegisterTtl, { ...second, takeover: true });
     expect(await instancesOf('same-host')).toMatchObject([{ port: second.port }]);
-    await expect(call(Catalog.Keep, first)).rejects.toMatchObject(inUse);
+    await expect(call(Catalog.RegisterTtl, first)).rejects.toMatchObject(inUse);
   });
 
   test('is left at once', async () => {
     const said = { ...LASTING, service: 'left' };
-    await call(Catalog.Keep, said);
-    const { revision } = await call(Catalog.Leave, said);
+    await call(Catalog.RegisterTtl, said);
+    const { revision } = await call(Catalog.DeregisterTtl, said);
     expect(await instancesOf('left')).toEqual([]);
     expect(await departureOf('left')).toMatchObject({ reason: 'closed', revision });
     const unknown = { detail: { code: 'NO_NODE' } };
-    await expect(call(Catalog.Leave, said)).rejects.toMatchObject(unknown);
+    await expect(call(Catalog.DeregisterTtl, said)).rejects.toMatchObject(unknown);
   });
 
   test('that an operator took away for a while is refused meanwhile', async () => {
     const said = { ...LASTING, service: 'barred' };
-    await call(Catalog.Keep, said);
+    await call(Catalog.RegisterTtl, said);
     const { service, id } = said;
     await call(Catalog.SetOverride, { service, id, action: 'deregister', who: 'me', reason: '' });
     const denied = { detail: { code: 'DENIED' } };
-    await expect(call(Catalog.Keep, said)).rejects.toMatchObject(denied);
+    await expect(call(Catalog.RegisterTtl, said)).rejects.toMatchObject(denied);
   });
 });
 
@@ -89,6 +89,6 @@ test.each([
     (await callOn(caller, Catalog.Instances, { service: 'web' })).revision;
   const before = await revision();
   const invalid = { detail: { code: expect.stringMatching(/INVALID_ARGUMENT|TOO_LARGE/) } };
-  await expect(callOn(caller, Catalog.Keep, said)).rejects.toMatchObject(invalid);
+  await expect(callOn(caller, Catalog.RegisterTtl, said)).rejects.toMatchObject(invalid);
   expect(await revision()).toBe(before);
 });

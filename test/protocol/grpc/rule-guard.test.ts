@@ -31,10 +31,10 @@ test('members that let strangers join are named, unless that is accepted', async
   const failure = await harness.call(services.Access.SetRule, { rule }).catch((error) => error);
   expect(failure.code).toBe(status.FAILED_PRECONDITION);
   expect(failure.details).toMatchInlineSnapshot(
-    `"these members let anybody join without a proof: a. Who has joined may do everything, so no rule is enforced yet: give all members certificates or a join secret first, or, where the network keeps strangers from their peer ports, accept it (--accept-strangers-as-members, \`acceptStrangersAsMembers\`)"`,
+    `"these members let anybody join without a proof: a. Who has joined may do everything, so no rule is enforced yet: give all members certificates or a join secret first, or, where the network keeps strangers from their peer ports, accept it (--allow-unauthenticated-peers, \`allowUnauthenticatedPeers\`)"`,
   );
-  await expect(access.setMode('enforce')).rejects.toMatchObject({ code: 'NEEDS_CONSENT' });
-  await access.setMode('enforce', { acceptStrangersAsMembers: true });
+  await expect(access.setMode('enforce')).rejects.toMatchObject({ code: 'CONFIRMATION_REQUIRED' });
+  await access.setMode('enforce', { allowUnauthenticatedPeers: true });
 });
 
 test('a change that takes many instances of a service off the roll is made only where that is accepted', async () => {
@@ -48,16 +48,16 @@ test('a change that takes many instances of a service off the roll is made only 
   await cluster.connect({ token: server, timeoutMs: PATIENCE_MS }).register('web', AT, { id: 'a' });
   const rules = ann.admin.access;
   await expect(rules.setMode('enforce')).rejects.toMatchObject({
-    code: 'NEEDS_CONSENT',
+    code: 'CONFIRMATION_REQUIRED',
     message: expect.stringMatching(/^(?=.*\bdb\b).*\b1\b.*\b1\b/),
   });
   expect((await ann.instances('db')).instances).toHaveLength(1);
-  await rules.setMode('enforce', { acceptLosses: true });
-  const web = errorWith('NEEDS_CONSENT', 'web');
+  await rules.setMode('enforce', { allowDeregistrations: true });
+  const web = errorWith('CONFIRMATION_REQUIRED', 'web');
   await expect(rules.setRoles('token:web', ['caller'])).rejects.toThrow(web);
   await expect(rules.createToken('web', { roles: ['caller'] })).rejects.toThrow(web);
   await expect(rules.remove('token', 'web')).rejects.toThrow(web);
   expect((await ann.instances('web')).instances).toHaveLength(1);
-  await rules.remove('token', 'web', { acceptLosses: true });
+  await rules.remove('token', 'web', { allowDeregistrations: true });
   await expect.poll(async () => (await ann.instances('web')).instances.length).toBe(0);
 });

@@ -158,10 +158,10 @@ describe('the other unary services', () => {
     expect((await harness.call(Catalog.Instances, { service: 'web' })).instances).toEqual([]);
   });
 
-  it('sends who wants a living registration to Hold or the stream', async () => {
+  it('sends who wants a living registration to RegisterStream or the stream', async () => {
     const refused = await failure(harness.call(Catalog.Register, { service: 'web', port: 1 }));
     expect(refused.detail?.code).toBe('INVALID_ARGUMENT');
-    expect(refused.details).toContain('Hold');
+    expect(refused.details).toContain('RegisterStream');
   });
 
   it('shows the member its own view of itself', async () => {

@@ -52,7 +52,10 @@ describe('a server that has nothing but curl', () => {
     const first = await put('web/a?ttl=15s', said);
     expect(first).toMatchObject({
       status: 200,
-      body: { againMs: 5_000, instance: { id: 'a', state: 'UP', url: 'http://10.0.0.1:8080' } },
+      body: {
+        renewAfterMs: 5_000,
+        instance: { id: 'a', state: 'UP', url: 'http://10.0.0.1:8080' },
+      },
     });
     const again = await put('web/a?ttl=15s', said);
     expect(again.body.instance).toEqual(first.body.instance);

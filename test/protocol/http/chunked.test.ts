@@ -75,7 +75,7 @@ test('the stream of a service without instances has no empty chunk', async () =>
 
 test('a value stream is chunked', async () => {
   await http.put('/values/flag', 'off');
-  const read = open(request('/api/v1/values/flag'));
+  const read = open(request('/api/v1/nodes/flag'));
   await read('event: snapshot');
   await http.put('/values/flag', 'on');
   const { head, body } = await read('event: events');

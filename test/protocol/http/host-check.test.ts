@@ -39,7 +39,10 @@ const get = (listener: number, path: string, headers: Record<string, string>) =>
 
 describe.each(['open', 'enforce'] as const)('in mode %s', (mode) => {
   beforeAll(async () => {
-    await admin.admin.access.setMode(mode, { acceptStrangersAsMembers: true, acceptLosses: true });
+    await admin.admin.access.setMode(mode, {
+      allowUnauthenticatedPeers: true,
+      allowDeregistrations: true,
+    });
   });
 
   test.each([
@@ -70,7 +73,7 @@ test('the problem document of a refused host name has a reason, and suggests no 
   expect(JSON.parse(body)).toMatchObject({
     code: 'DENIED',
     reason: 'HOST_NOT_ALLOWED',
-    remedy: expect.not.stringContaining('role'),
+    hint: expect.not.stringContaining('role'),
   });
 });
 

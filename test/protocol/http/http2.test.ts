@@ -85,11 +85,11 @@ test('both are spoken at one port, and say the same', async () => {
   const session = open();
   expect(await put(session, '/values/both', 'said')).toMatchObject({ status: 200 });
   expect(session.alpnProtocol).toBe('h2');
-  expect(await answerOf(ask(session, '/api/v1/values/both'))).toEqual({
+  expect(await answerOf(ask(session, '/api/v1/nodes/both'))).toEqual({
     status: 200,
     text: 'said',
   });
-  const old = requestHttps(`https://${address}/api/v1/values/both`, {
+  const old = requestHttps(`https://${address}/api/v1/nodes/both`, {
     ca: ca.cert,
     agent: false,
   }).end();
@@ -132,7 +132,7 @@ test.each([
 ])('values are not shown to whoever asks %s', async (_, headers) => {
   const session = open();
   await put(session, '/values/h2-secret', 'x');
-  const { status, text } = await answerOf(ask(session, '/api/v1/values/h2-secret', headers));
+  const { status, text } = await answerOf(ask(session, '/api/v1/nodes/h2-secret', headers));
   expect({ status, code: JSON.parse(text).code }).toEqual({ status: 403, code: 'DENIED' });
 });
 
@@ -146,7 +146,7 @@ test('what a client does not read is counted until he is gone, and the rest of h
   const { unread } = harness.member.service.connections;
   await put(open(), '/values/h2-large', 'x'.repeat(1024 * 1024));
   const session = open(address, { initialWindowSize: 100 });
-  for (let i = 0; i < 5; i++) ask(session, '/api/v1/values/h2-large').pause();
+  for (let i = 0; i < 5; i++) ask(session, '/api/v1/nodes/h2-large').pause();
   await until(() => unread.used > 4 * 1024 * 1024, 'bytes that nobody reads');
   expect((await answerOf(ask(session, '/livez'))).text).toBe('ok\n');
   session.destroy();

@@ -24,7 +24,7 @@ async function openWithoutQuorum(open: DoorOpener): Promise<string> {
 }
 
 test('the REST API reports NO_QUORUM as 503 with Retry-After', async () => {
-  const response = await fetch(`${await openWithoutQuorum(openHttpDoor)}/api/v1/values/limits`);
+  const response = await fetch(`${await openWithoutQuorum(openHttpDoor)}/api/v1/nodes/limits`);
   expect(response.status).toBe(503);
   expect(response.headers.get('retry-after')).toBe('1');
   expect(await response.json()).toMatchObject({ status: 503, code: 'NO_QUORUM', retryable: true });

@@ -24,7 +24,7 @@ async function raw(first: string, headers: readonly string[]): Promise<string> {
   return text;
 }
 
-const READ = 'GET /api/v1/values/secret HTTP/1.1';
+const READ = 'GET /api/v1/nodes/secret HTTP/1.1';
 
 test('who asks on the machine itself reads values, under any name that it has there', async () => {
   const port = host.split(':')[1];

@@ -22,7 +22,7 @@ const shown = (who: string) => ({ authorization: `Bearer ${tokenText(who, SECRET
 
 let http: HttpHarness;
 const set = (rule: Outgoing<AccessRule>, headers = {}) => {
-  const asked = { rule, acceptStrangersAsMembers: true, acceptLosses: true };
+  const asked = { rule, allowUnauthenticatedPeers: true, allowDeregistrations: true };
   return http.harness.call(services.Access.SetRule, asked, headers);
 };
 beforeAll(async () => {

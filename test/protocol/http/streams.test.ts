@@ -76,9 +76,9 @@ test('who comes with what is too old, or of another history, gets a marked snaps
   const { id } = (await (await follow('/services/gap')).next())!;
   const [history] = id.split(':');
   const old = await follow('/services/gap', `${history}:1`);
-  expect((await old.next())!.data).toMatchObject({ marked: true, otherHistory: false });
+  expect((await old.next())!.data).toMatchObject({ marked: true, epochChanged: false });
   const other = await follow('/services/gap', 'elsewhere.1:5');
-  expect((await other.next())!.data).toMatchObject({ marked: true, otherHistory: true });
+  expect((await other.next())!.data).toMatchObject({ marked: true, epochChanged: true });
   await expect(follow('/services/gap', 'nonsense')).rejects.toThrow(/last-event-id/);
 });
 

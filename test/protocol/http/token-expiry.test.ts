@@ -18,15 +18,15 @@ async function startWithTokens(time: FastForwardClock): Promise<HttpHarness> {
   const http = await HttpHarness.start({ time });
   onTestFinished(() => http.stop());
   const setRule = (rule: Outgoing<AccessRule>, headers = {}) => {
-    const request = { rule, acceptStrangersAsMembers: true, acceptLosses: true };
+    const request = { rule, allowUnauthenticatedPeers: true, allowDeregistrations: true };
     return http.harness.call(services.Access.SetRule, request, headers);
   };
   const hash = createHash('sha256').update(SECRET).digest('hex');
   const token = { kind: 'token', roles: ['admin'], hash };
   await setRule({ ...token, name: 'admin' });
   await setRule({ kind: 'mode', mode: 'enforce' }, bearer('admin'));
-  await setRule({ ...token, name: 'long', endsAt: time.wallMs() + LONG_MS }, bearer('admin'));
-  await setRule({ ...token, name: 'short', endsAt: time.wallMs() + SHORT_MS }, bearer('admin'));
+  await setRule({ ...token, name: 'long', expiresAt: time.wallMs() + LONG_MS }, bearer('admin'));
+  await setRule({ ...token, name: 'short', expiresAt: time.wallMs() + SHORT_MS }, bearer('admin'));
   return http;
 }
 

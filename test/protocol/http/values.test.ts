@@ -30,7 +30,7 @@ test('a value is written, read as it is, and deleted', async () => {
 test('a value is any bytes, and never runs in a browser', async () => {
   const bytes = new Uint8Array([0xff, 0, 1, 0x0a]);
   await http.ask('/values/bytes', { method: 'PUT', body: bytes });
-  const response = await fetch(`${http.base}/api/v1/values/bytes`);
+  const response = await fetch(`${http.base}/api/v1/nodes/bytes`);
   expect(new Uint8Array(await response.arrayBuffer())).toEqual(bytes);
   expect(response.headers.get('content-type')).toBe('application/octet-stream');
   await http.put('/values/page', '<script>alert(1)</script>');
@@ -147,7 +147,7 @@ test('an address never leads to what is above it', async () => {
   const { hostname, port } = new URL(http.base);
   for (const name of ['..', '%2e%2e', '.%2E']) {
     // `fetch` would follow them itself.
-    const path = `/api/v1/values/above/other/${name}/below`;
+    const path = `/api/v1/nodes/above/other/${name}/below`;
     const asked = request({ hostname, port, path, method: 'DELETE' }).end();
     const [{ statusCode }] = await once(asked, 'response');
     expect(statusCode).toBe(400);

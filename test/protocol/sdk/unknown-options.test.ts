@@ -48,7 +48,7 @@ const CALLS: readonly (readonly [string, string, Call])[] = [
   ['settings', 'minimumHealthy', (it) => it.admin.setService('web', untyped({ minHealthy: 5 }))],
   ['connect', 'timeoutMs', () => connect('a:1', untyped({ timeout: '5s' }))],
   ['connect', 'locality.zone', () => connect('a:1', untyped({ zone: 'a' }))],
-  ['createDispatcher', 'attemptsMax', (it) => createDispatcher(it, untyped({ attempts: 1 }))],
+  ['createDispatcher', 'maxAttempts', (it) => createDispatcher(it, untyped({ attempts: 1 }))],
   [
     'serve',
     'healthIntervalMs',

@@ -49,14 +49,14 @@ it('requests by type and result, connections and watches', async () => {
     'rollcall_requests_total{method="ZooKeeper/getChildren",code="OK"} 1',
     'rollcall_requests_total{method="ZooKeeper/exists",code="NO_NODE"} 1',
   ]);
-  expect(await read('rollcall_door_connections')).toEqual([
-    'rollcall_door_connections{door="zookeeper"} 1',
+  expect(await read('rollcall_listener_connections')).toEqual([
+    'rollcall_listener_connections{door="zookeeper"} 1',
   ]);
-  const watches = (count: number) => [`rollcall_door_watches{door="zookeeper"} ${count}`];
-  expect(await read('rollcall_door_watches')).toEqual(watches(3));
+  const watches = (count: number) => [`rollcall_listener_watches{door="zookeeper"} ${count}`];
+  expect(await read('rollcall_listener_watches')).toEqual(watches(3));
   talk.ask(set('/a', ''));
   expect(await talk.event()).toBe('dataChanged /a');
-  expect(await read('rollcall_door_watches')).toEqual(watches(2));
+  expect(await read('rollcall_listener_watches')).toEqual(watches(2));
 
   const operator = new Talk(address);
   operator.raw(Buffer.from('mntr'));

@@ -40,7 +40,7 @@ test('C10: a member with a damaged log is refilled while the others serve', asyn
   expect(await load.compare(clientOf([damaged.clientAddress]))).toEqual(NONE);
 });
 
-test('C12: a member that may have lost its vote does not start, and names the remedy', async () => {
+test('C12: a member that may have lost its vote does not start, and names the hint', async () => {
   const cluster = await TestCluster.start();
   const client = clientOf(cluster.endpoints);
   await client.create('/a', '');
@@ -54,7 +54,7 @@ test('C12: a member that may have lost its vote does not start, and names the re
   const { log } = cluster.member(damaged.name);
   expect(stable(exitMessage(log), { damage: /(?<=CORRUPT: )[^;]*/g })).toMatchInlineSnapshot(`
     "error: CORRUPT: <damage>; a vote may be lost with it: remove this member from the cluster, empty its data directory, and add it as a new one
-      remedy: a member found damaged data and does not serve it: see its log"
+      hint: a member found damaged data and does not serve it: see its log"
   `);
   await client.create('/b', '');
 });

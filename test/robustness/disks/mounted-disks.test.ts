@@ -66,7 +66,7 @@ test('a cluster is recovered, and restored from a backup, on the mounted disk it
   await expect(runBeside(disk, ...restore)).rejects.toMatchObject({
     stderr: mentioning('r1', 'rollcall recover'),
   });
-  expect(setAsideIn(await runBeside(disk, ...restore, '--set-aside'), disk)).toBeDefined();
+  expect(setAsideIn(await runBeside(disk, ...restore, '--keep-old-data'), disk)).toBeDefined();
   cluster.start('r1');
   await cluster.untilReady('r1');
   // What is restored is a cluster of its own, which clients of the former one follow only once that has been away for a while.

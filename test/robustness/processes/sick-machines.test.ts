@@ -18,7 +18,7 @@ interface Report {
     readonly level: string;
     readonly who: string;
     readonly what: string;
-    readonly remedy: string;
+    readonly hint: string;
   }[];
 }
 
@@ -38,7 +38,7 @@ async function examine(cluster: TestCluster): Promise<string[]> {
   const { findings } = JSON.parse(out) as Report;
   // 3 while there is no quorum, as for a moment when the one that is made ill was leading.
   expect(findings.length === 0 ? [0] : [1, 3]).toContain(code);
-  for (const { remedy } of findings) expect(remedy).not.toBe('');
+  for (const { hint } of findings) expect(hint).not.toBe('');
   return findings
     .filter(({ check }) => !OF_ALL.has(check))
     .map(({ check, who, what }) => `${check} ${who}: ${what}`);

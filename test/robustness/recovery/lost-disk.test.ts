@@ -85,7 +85,7 @@ test('an emptied disk is replaced by one command: three voters again, nothing lo
   expect((await cluster.exited('r2')).code).toBe(4);
   expect(stable(exitMessage(cluster.member('r2').log))).toMatchInlineSnapshot(`
     "error: REMOVED: r2 was removed from the cluster, or another member took its place
-      remedy: if it is to come back: empty <tmp>/r2, start it with --join, and add its name with \`rollcall members add\` where an operator removed it"
+      hint: if it is to come back: empty <tmp>/r2, start it with --join, and add its name with \`rollcall members add\` where an operator removed it"
   `);
   expect((await voters(client)).sort()).toEqual([...after].sort());
   rmSync(dataDir, { recursive: true });
@@ -104,7 +104,7 @@ test('an emptied disk is replaced by one command: three voters again, nothing lo
   expect(twin).toMatchObject({ code: 4 });
   expect(stable(exitMessage(twin.err))).toMatchInlineSnapshot(`
     "error: WRONG_MEMBER: another process is r2 already, and answers at 127.0.0.1:<port>
-      remedy: if <tmp>/present is not its directory, name that with --data"
+      hint: if <tmp>/present is not its directory, name that with --data"
   `);
 }, 120_000);
 

@@ -95,11 +95,11 @@ export function anyPeerMessage(): fc.Arbitrary<PeerMessage> {
       appliedIndex: anyNumber().map(asIndex),
       pid: fc.nat(),
       version: anyText(),
-      knownVersion: fc.integer({ min: 1, max: 255 }),
+      maxSupportedVersion: fc.integer({ min: 1, max: 255 }),
       peerAddress: anyText(),
       clientAddress: anyText(),
       httpAddress: anyText(),
-      peerProof: fc.constantFrom(...PEER_PROOFS),
+      peerAuth: fc.constantFrom(...PEER_PROOFS),
       slowReaders: fc.array(fc.record({ service: anyText(), needsMs: anyNumber() })),
       callCounts: fc.array(
         fc.record({ service: anyText(), requests: anyNumber(), failures: anyNumber() }),

@@ -31,7 +31,7 @@ export const anyRule: fc.Arbitrary<Rule> = fc.oneof(
     kind: fc.constant('token' as const),
     roles: anyTexts,
     hash: fc.string(),
-    endsAt: fc.nat(),
+    expiresAt: fc.nat(),
     ttlMs: fc.nat(),
   }),
   fc.record({

@@ -7,9 +7,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../../dist/client/index.js';
 
 const PAUSE_MS = 10;
-const [endpoints, service, savedRolls, lanes] = process.argv.slice(2);
+const [endpoints, service, cacheDir, lanes] = process.argv.slice(2);
 const tell = (line) => process.stdout.write(`${JSON.stringify(line)}\n`);
-const client = connect(endpoints, { savedRolls });
+const client = connect(endpoints, { cacheDir });
 const discovery = client.discover(service);
 discovery.subscribe(({ state, instances }) => {
   tell({ state, ids: instances.map(({ id }) => id).sort() });

@@ -3,7 +3,7 @@ import { Client, credentials, Metadata } from '@grpc/grpc-js';
 import { services } from '../../../dist/rpc/definitions.js';
 
 const [endpoint] = process.argv.slice(2);
-const { path, requestSerialize, responseDeserialize } = services.Catalog.Hold;
+const { path, requestSerialize, responseDeserialize } = services.Catalog.RegisterStream;
 const call = new Client(endpoint, credentials.createInsecure()).makeServerStreamRequest(
   path,
   requestSerialize,

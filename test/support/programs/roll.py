@@ -18,11 +18,11 @@ def show(**fields):
 
 
 def hold(channel, service, port):
-    request = catalog_pb2.HoldRequest(
+    request = catalog_pb2.RegisterStreamRequest(
         service=service, port=int(port), tags={"language": "python"}, session_timeout_ms=60000
     )
-    for answer in catalog_pb2_grpc.CatalogStub(channel).Hold(request):
-        state = catalog_pb2.HoldState.Name(answer.hold)
+    for answer in catalog_pb2_grpc.CatalogStub(channel).RegisterStream(request):
+        state = catalog_pb2.RegistrationStatus.Name(answer.hold)
         show(hold=state, id=answer.instance.id, url=answer.instance.url)
 
 

@@ -58,7 +58,7 @@ export class TestSource implements CredentialSource {
 }
 
 const credentials = ({ cert, key }: Pair, ca: string): Credentials => {
-  return { cert, key: new Secret(key), ca, identities: [], beginsAt: 0, endsAt: 0 };
+  return { cert, key: new Secret(key), ca, identities: [], beginsAt: 0, expiresAt: 0 };
 };
 
 /** The CA of a cluster, and certificates of its members. */

@@ -10,11 +10,11 @@ import {
   type ErrorCode,
   type HeldLock,
   type Instance,
+  type InstanceEvent,
   type InstanceSet,
   isRollcallError,
   type Registration,
   type RollcallError,
-  type RollEvent,
   type Session,
   type Tree,
   type TreeNode,
@@ -153,7 +153,7 @@ describe('events', () => {
   });
 
   test('of a roll narrow by their type, and all have time and revision', () => {
-    const show = (event: RollEvent): void => {
+    const show = (event: InstanceEvent): void => {
       expectTypeOf(event.time).toEqualTypeOf<number>();
       expectTypeOf(event.revision).toEqualTypeOf<number>();
       if (event.type === 'leave') expectTypeOf(event.reason).toExtend<string>();

@@ -9,7 +9,7 @@ import { RollView } from '../../../src/catalog/service-view.js';
 import { RollSieve } from '../../../src/catalog/shared-filter.js';
 import { changesOf } from '../../../src/cli/watch/hooks.js';
 import { rollEvents } from '../../../src/client/discovery/catalog.js';
-import type { RollEvent } from '../../../src/client/index.js';
+import type { InstanceEvent } from '../../../src/client/index.js';
 import { encodeInstance, servicePath } from '../../../src/codec/instance.js';
 import type * as wire from '../../../src/gen/index.js';
 import type { CommandBody, TransactOperation } from '../../../src/model/command.js';
@@ -134,7 +134,7 @@ function shown({ id, createRevision, ordinal, zone, state }: Instance): string {
   return [id, createRevision, ordinal, zone, state].join(' ');
 }
 
-function told(event: RollEvent): string[] {
+function told(event: InstanceEvent): string[] {
   if (event.type === 'leave')
     return [line(event.revision, event.type, event.instance, event.reason)];
   if (event.type !== 'join' && event.type !== 'change') return [];
@@ -143,7 +143,7 @@ function told(event: RollEvent): string[] {
 
 /** The SDK's stream of a service. */
 class Follower {
-  readonly events: RollEvent[] = [];
+  readonly events: InstanceEvent[] = [];
   readonly view: RollView;
 
   constructor(filter: InstanceFilter | undefined, revision: number) {
@@ -203,7 +203,7 @@ it.each(FILTERS)('everybody is told the same story, with the filter %j', async (
 });
 
 /** What `rollcall watch --exec` runs commands for. */
-async function heardByCommands(events: readonly RollEvent[]) {
+async function heardByCommands(events: readonly InstanceEvent[]) {
   const first = { instances: [], revision: events[0]!.revision };
   const client = {
     async *roll() {

@@ -8,15 +8,15 @@ describe('failures on the command line', () => {
   it.each(ERROR_CODES)('%s says what is wrong, what to do, and fails', (code) => {
     const failure = describeFailure(new RollcallError(code, 'because'), WHERE);
     expect(failure.message).not.toBe('');
-    expect(failure.remedy).not.toBe('');
+    expect(failure.hint).not.toBe('');
     expect(failure.exitCode).toBeGreaterThan(0);
   });
 
   it('names the endpoint and both ways to set it when no member answers', () => {
     const failure = describeFailure(new RollcallError('UNAVAILABLE', 'refused'), WHERE);
     expect(failure.message).toContain(WHERE);
-    expect(failure.remedy).toContain('rollcall dev');
-    expect(failure.remedy).toContain('ROLLCALL_ENDPOINTS');
+    expect(failure.hint).toContain('rollcall dev');
+    expect(failure.hint).toContain('ROLLCALL_ENDPOINTS');
     expect(failure.exitCode).toBe(EXIT.noQuorum);
   });
 
@@ -28,23 +28,23 @@ describe('failures on the command line', () => {
 
   it('asks for the CA, not for a token, where a member speaks TLS only', () => {
     const error = new RollcallError('UNAUTHENTICATED', 'x', { reason: 'TLS_REQUIRED' });
-    expect(describeFailure(error, WHERE).remedy).toContain('--ca');
+    expect(describeFailure(error, WHERE).hint).toContain('--ca');
     const other = new RollcallError('UNAUTHENTICATED', 'this token is not known here');
-    expect(describeFailure(other, WHERE).remedy).toContain('rollcall access token');
+    expect(describeFailure(other, WHERE).hint).toContain('rollcall access token');
   });
 
   it('asks who showed nothing for his token, and nobody else', () => {
     const remedyFor = (who: string) =>
       describeFailure(new RollcallError('DENIED', `not permitted: ${who} lacks "read *"`), WHERE)
-        .remedy;
+        .hint;
     expect(remedyFor('ip:127.0.0.1')).toContain('ROLLCALL_TOKEN');
     expect(remedyFor('anonymous')).toContain('ROLLCALL_TOKEN');
     expect(remedyFor('token:web')).toContain('rollcall access grant');
   });
 
-  it('does not apply the remedy of one command to other errors with the same code', () => {
-    const { remedy } = describeFailure(new RollcallError('NO_NODE', 'x'), WHERE);
-    expect(remedy).toContain('rollcall tree ls');
+  it('does not apply the hint of one command to other errors with the same code', () => {
+    const { hint } = describeFailure(new RollcallError('NO_NODE', 'x'), WHERE);
+    expect(hint).toContain('rollcall tree ls');
   });
 
   it('says when it may have been applied', () => {
@@ -62,7 +62,7 @@ describe('failures on the command line', () => {
   it('knows wrong usage and requested exits', () => {
     expect(describeFailure(new UsageError('no', 'do'), WHERE)).toEqual({
       message: 'no',
-      remedy: 'do',
+      hint: 'do',
       exitCode: 2,
     });
     expect(describeFailure(new Exit(137), WHERE).exitCode).toBe(137);

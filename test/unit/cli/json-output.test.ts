@@ -32,7 +32,7 @@ describe('json rows', () => {
       pid: 4711,
       disk: 'ok',
       voter: true,
-      peerProof: 'required',
+      peerAuth: 'required',
       version: 'not promised',
     };
     expect(Object.keys(memberRow(member))).toEqual([
@@ -46,7 +46,7 @@ describe('json rows', () => {
       'pid',
       'disk',
       'voter',
-      'peerProof',
+      'peerAuth',
     ]);
   });
 

@@ -69,7 +69,7 @@ describe('refused is', () => {
     );
     expect(start).toThrow(
       expect.objectContaining({
-        remedy: expect.stringContaining('`rollcall split web version=9 --weight 0`'),
+        hint: expect.stringContaining('`rollcall split web version=9 --weight 0`'),
       }),
     );
   });
@@ -106,11 +106,11 @@ test('a service that does not exist is said to begin with its first server', asy
     admin: { suspects: async () => [] },
     services: async () => [{ service: 'web' }],
   } as unknown as Client;
-  const { message, remedy } = await readServed(client, 'shop').catch((error) => error);
-  expect({ message, remedy }).toMatchInlineSnapshot(`
+  const { message, hint } = await readServed(client, 'shop').catch((error) => error);
+  expect({ message, hint }).toMatchInlineSnapshot(`
     {
       "message": "no service 'shop'",
-      "remedy": "list them with \`rollcall services\`; a new one is there once its first server has registered",
+      "hint": "list them with \`rollcall services\`; a new one is there once its first server has registered",
     }
   `);
 });

@@ -18,16 +18,16 @@ it.each([
 it('a certificate that ends within two weeks is told of, with the command that renews it', () => {
   const now = Date.parse('2026-12-22T12:00:00Z');
   const notice = (days: number) =>
-    certificateTrouble({ name: 'r1', certificateEndsAt: now + days * 86_400_000 }, now);
+    certificateTrouble({ name: 'r1', certificateExpiresAt: now + days * 86_400_000 }, now);
   expect(notice(15)).toBeUndefined();
   expect(notice(13)).toMatchInlineSnapshot(`
     {
-      "remedy": "renew it, as with \`rollcall cert member r1 --renew\`",
+      "hint": "renew it, as with \`rollcall cert member r1 --renew\`",
       "what": "its certificate ends on 2027-01-04",
     }
   `);
   expect(notice(-1)?.what).toMatchInlineSnapshot(`"its certificate has ended on 2026-12-21"`);
-  expect(certificateTrouble({ name: 'r1', certificateEndsAt: 0 }, now)).toBeUndefined();
+  expect(certificateTrouble({ name: 'r1', certificateExpiresAt: 0 }, now)).toBeUndefined();
 });
 
 it('services that nobody could count are null for programs, not an empty list', () => {

@@ -22,7 +22,7 @@ test('calls that a panic sends past the probes of a breaker end like others', as
       failed: () => {},
     },
     balancingTerms(
-      { balancing: { ejection: false, breaker: { callsMin: 10 }, panicPercent: 50 } },
+      { balancing: { ejection: false, breaker: { minCalls: 10 }, panicPercent: 50 } },
       SILENT,
       '',
     ),
@@ -51,7 +51,7 @@ function shutOff(count: number, ids: readonly string[], options: BalancingOption
   const time = new TestTime();
   const told: string[] = [];
   const tell = ({ type }: { readonly type: string }) => void told.push(type);
-  const breaker = { callsMin: 10 };
+  const breaker = { minCalls: 10 };
   const balancing = new Balancing(
     {
       service: 's',
@@ -136,7 +136,7 @@ test('while two of three hang, few calls go there, and none fails that may be do
     return new Promise(() => {});
   };
   const options = { idempotent: true, attemptTimeoutMs: 500, timeoutMs: 2_000 };
-  const call = () => runPicked({ time, acquire, attemptsMax: 3 }, ask, options);
+  const call = () => runPicked({ time, acquire, maxAttempts: 3 }, ask, options);
   const calls: Promise<unknown>[] = [];
   for (let i = 0; i < 1_000; i++) {
     // What is found out in the first five seconds is no news after them.
@@ -157,14 +157,14 @@ test('while two of three hang, few calls go there, and none fails that may be do
 async function failuresWithTwoHung(options: BalancingOptions): Promise<number> {
   const { balancing, time } = shutOff(3, ['i1', 'i2'], {
     ...options,
-    breaker: { callsMin: 10, openMs: 120_000 },
+    breaker: { minCalls: 10, openMs: 120_000 },
   });
   const acquire = (wanted: AcquireOptions) => balancing.acquire(wanted)!;
   const send = ({ id }: { readonly id: string }) =>
     id === 'i0' ? Promise.resolve() : new Promise<void>(() => {});
   let failures = 0;
   for (let i = 0; i < 101; i++) {
-    const call = runPicked({ time, acquire, attemptsMax: 3 }, send, { timeoutMs: 200 });
+    const call = runPicked({ time, acquire, maxAttempts: 3 }, send, { timeoutMs: 200 });
     const ended = call.catch(() => failures++);
     await time.advance(250);
     await ended;

@@ -14,21 +14,21 @@ describe('how a view balances', () => {
       ...{ policy: 'p2c', zone: 'here', overprovisioning: 140, failover: undefined },
       ...{ slowStartMs: 0, panicPercent: 0, boundedLoad: 125 },
       ejection: { consecutiveErrors: 5, baseMs: 30_000, maxPercent: 10, deviations: 1.9 },
-      breaker: { callsMin: 20, failurePercent: 50, slowMs: Infinity, openMs: 5_000, probes: 3 },
-      limits: { requestsMax: 1024 },
-      retry: { attemptsMax: 3, budgetPercent: 20, retriesMin: 3 },
+      breaker: { minCalls: 20, failurePercent: 50, slowMs: Infinity, openMs: 5_000, probes: 3 },
+      limits: { maxRequests: 1024 },
+      retry: { maxAttempts: 3, budgetPercent: 20, minRetries: 3 },
     });
   });
 
   test('is what the service says', () => {
     const fields = {
-      ...{ slowStartMs: '30000', 'ejection.baseMs': '1000', 'breaker.callsMin': '5' },
+      ...{ slowStartMs: '30000', 'ejection.baseMs': '1000', 'breaker.minCalls': '5' },
       ...{ retry: 'off', failover: 'primary, replica', boundedLoad: 'off' },
     };
     const terms = resolved({}, fields, 'ring-hash');
     expect(terms).toMatchObject({ policy: 'ring-hash', slowStartMs: 30_000 });
     expect(terms.ejection!.baseMs).toBe(1_000);
-    expect(terms.breaker!.callsMin).toBe(5);
+    expect(terms.breaker!.minCalls).toBe(5);
     expect([terms.retry, terms.boundedLoad]).toEqual([undefined, Infinity]);
     expect(terms.failover).toEqual(['primary', 'replica']);
   });
@@ -36,7 +36,7 @@ describe('how a view balances', () => {
   test('has a breaker for the service as a whole where the service or the code asks for one', () => {
     expect(resolved({}).serviceBreaker).toBeUndefined();
     const asked = { serviceBreaker: 'on', 'serviceBreaker.openMs': '7' };
-    expect(resolved({}, asked).serviceBreaker).toMatchObject({ openMs: 7, callsMin: 20 });
+    expect(resolved({}, asked).serviceBreaker).toMatchObject({ openMs: 7, minCalls: 20 });
     expect(resolved({ balancing: { serviceBreaker: {} } }).serviceBreaker!.openMs).toBe(5_000);
     expect(
       resolved({ balancing: { serviceBreaker: false } }, asked).serviceBreaker,
@@ -99,9 +99,9 @@ describe('an option is refused by its name', () => {
     ['balancing.boundedLoad', { boundedLoad: 99 }],
     ['balancing.ejection', { ejection: true }],
     ['balancing.ejection.maxPercent', { ejection: { maxPercent: 101 } }],
-    ['balancing.breaker.callsMin', { breaker: { callsMin: 0 } }],
-    ['balancing.limits.requestsMax', { limits: { requestsMax: 0 } }],
-    ['balancing.retry.attemptsMax', { retry: { attemptsMax: 11 } }],
+    ['balancing.breaker.minCalls', { breaker: { minCalls: 0 } }],
+    ['balancing.limits.maxRequests', { limits: { maxRequests: 0 } }],
+    ['balancing.retry.maxAttempts', { retry: { maxAttempts: 11 } }],
   ];
   test.each(wrong)('%s: %j', (name, balancing) => {
     const options = { balancing: balancing as BalancingOptions };

@@ -52,7 +52,7 @@ describe('an instance that fails', () => {
   });
 
   test('is shut off by its breaker at half of its calls, and let in by those that find it well', async () => {
-    const breaker = { callsMin: 10, openMs: 1_000 };
+    const breaker = { minCalls: 10, openMs: 1_000 };
     const { call, picks, events, time } = setUp(
       { balancing: { ejection: false, breaker } },
       ...ABC,
@@ -86,7 +86,7 @@ test('a service of which too few are fit is used whole, and says so', () => {
 });
 
 test('an instance that has its fill of requests is passed over, and when all have, the call is refused', () => {
-  const { balancing } = setUp({ balancing: { limits: { requestsMax: 2 } } }, ...ABC);
+  const { balancing } = setUp({ balancing: { limits: { maxRequests: 2 } } }, ...ABC);
   const held: Picked[] = [];
   for (let i = 0; i < 6; i++) held.push(balancing.acquire()!);
   expect(() => balancing.acquire()).toThrowErrorMatchingInlineSnapshot(
@@ -154,7 +154,7 @@ test('what was disposed without a word counts for nothing', () => {
 });
 
 test('what is repeated is a share of the calls, and some each second', () => {
-  const { balancing } = setUp({ balancing: { retry: { retriesMin: 1 } } }, ...ABC);
+  const { balancing } = setUp({ balancing: { retry: { minRetries: 1 } } }, ...ABC);
   for (let i = 0; i < 100; i++) balancing.acquire()!.report('ok');
   const again = { attempt: 2, repeated: true };
   for (let i = 0; i < 21; i++) balancing.acquire(again)!.report('ok');
@@ -205,7 +205,7 @@ describe('a subset', () => {
   });
 
   test('is left by calls beyond the limit of its instances', () => {
-    const balancingOptions = { subset: 1, limits: { requestsMax: 1 } };
+    const balancingOptions = { subset: 1, limits: { maxRequests: 1 } };
     const { balancing } = setUp({ balancing: balancingOptions }, ...many);
     const held = Array.from({ length: 5 }, () => balancing.acquire()!.instance.id);
     expect(new Set(held).size).toBe(5);

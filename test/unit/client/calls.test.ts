@@ -14,7 +14,7 @@ function setUp(...ids: readonly string[]) {
   const time = new TestTime();
   const ears = { tell: () => undefined, counted: () => undefined, failed: () => undefined };
   const host = { service: 's', time, random: firstChoice, caller: () => 0, ...ears };
-  const options = { balancer: 'round-robin', balancing: { limits: { requestsMax: 1 } } } as const;
+  const options = { balancer: 'round-robin', balancing: { limits: { maxRequests: 1 } } } as const;
   const balancing = new Balancing(host, balancingTerms(options, SILENT, ''));
   balancing.setInstances(ids.map((id) => instance({ id })));
   const calls: CallEvent[] = [];
@@ -29,9 +29,9 @@ function setUp(...ids: readonly string[]) {
 
 test('each attempt of a call is told once, with its number, its instance and what it took', async () => {
   const { time, balancing, calls, acquire } = setUp('a', 'b');
-  const { attemptsMax } = balancing;
+  const { maxAttempts } = balancing;
   const run = runPicked(
-    { time, attemptsMax, acquire },
+    { time, maxAttempts, acquire },
     async (_, { attempt }) => {
       await time.advance(attempt * 10);
       if (attempt === 1) throw new Error('broken');

@@ -68,7 +68,7 @@ test('the command line shows none there either, and says what allows it', async 
     (await createProgram(line)).parseAsync(line, { from: 'user' });
   const refused = await run('--endpoints', AWAY, 'tree', 'get', '/a').catch((error) => error);
   expect(refused).toMatchObject(REFUSED);
-  expect(describeFailure(refused, AWAY).remedy).toContain('--insecure');
+  expect(describeFailure(refused, AWAY).hint).toContain('--insecure');
   vi.spyOn(process.stdout, 'write').mockReturnValue(true);
   await run('--insecure', 'completion', 'bash');
   await open(AWAY);

@@ -156,7 +156,7 @@ describe('after a gap', () => {
 });
 
 describe('from a revision that this cluster never reached', () => {
-  const foreign = { marked: true, otherHistory: true };
+  const foreign = { marked: true, epochChanged: true };
 
   test('shows what there is at once, and goes on from there', () => {
     const feed = children(1_000);

@@ -12,7 +12,7 @@ test('ours in a folder above is taken', () => {
   expect(reasons).toEqual([]);
 });
 
-test('one that others may write to is passed over, with the reason and the remedy', () => {
+test('one that others may write to is passed over, with the reason and the hint', () => {
   const { file, reasons, find } = setUpProject();
   chmodSync(file, 0o666);
   expect(find()).toBe(DEFAULT);

@@ -22,7 +22,7 @@ function setUp(count = 5) {
     if (picked === undefined) throw new Error('nobody');
     return picked;
   };
-  return { host: { time, acquire, attemptsMax: 3 }, time, results };
+  return { host: { time, acquire, maxAttempts: 3 }, time, results };
 }
 
 function emfile(): Error {

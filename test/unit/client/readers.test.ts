@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { reader, StateCell } from '../../../src/client/core/observable.js';
 import { TreeWatch } from '../../../src/client/core/watch.js';
 import { followRoll } from '../../../src/client/discovery/catalog.js';
-import type { RollEvent, WatchEvent, WatchOptions } from '../../../src/client/index.js';
+import type { InstanceEvent, WatchEvent, WatchOptions } from '../../../src/client/index.js';
 import type * as wire from '../../../src/gen/index.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { asRevision } from '../../../src/model/ids.js';
@@ -232,7 +232,7 @@ describe('a roll', () => {
 
   test('that is read too slowly goes on with what differs, marked', async () => {
     const { roll, parts } = follow({ buffer: 2 });
-    const events = roll[Symbol.asyncIterator]() as AsyncIterator<RollEvent>;
+    const events = roll[Symbol.asyncIterator]() as AsyncIterator<InstanceEvent>;
     const first = events.next();
     await settle();
     const { watch, changes } = parts[0]!;

@@ -38,7 +38,7 @@ function pool(...ids: readonly string[]) {
     return new CountedPick(pick, host);
   };
   const active = () => picks.map(({ load }) => load.active);
-  return { acquire, attemptsMax: 3, time: virtualTime, results, active, repeated };
+  return { acquire, maxAttempts: 3, time: virtualTime, results, active, repeated };
 }
 
 function refusal(): Error {
@@ -125,7 +125,7 @@ describe('a call to an instance', () => {
     await expect(runPicked(pool(...all), refuse(many, 16))).rejects.toThrow('fetch failed');
     expect(many).toHaveLength(10);
     const once: string[] = [];
-    const host = { ...pool(...all), attemptsMax: 1 };
+    const host = { ...pool(...all), maxAttempts: 1 };
     await expect(runPicked(host, refuse(once, 16))).rejects.toThrow('fetch failed');
     expect(once).toHaveLength(1);
   });

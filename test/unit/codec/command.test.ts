@@ -168,7 +168,7 @@ describe('a body is turned away before it is proposed', () => {
   const role = { kind: 'role', grants: ['read web'] } as const;
   const rule = { kind: 'setRule', name: 'dev', rule: role, who: '', why: '' } as const;
   const holder = { kind: 'holder', roles: ['caller'] } as const;
-  const token = { kind: 'token', roles: ['caller'], hash: 'ab'.repeat(32), endsAt: 0 } as const;
+  const token = { kind: 'token', roles: ['caller'], hash: 'ab'.repeat(32), expiresAt: 0 } as const;
   const issuer = { kind: 'issuer', issuer: 'https://a.b', audience: 'r', keys: '' } as const;
   const keySet = (key: object) => JSON.stringify({ keys: [key] });
   const large = new Uint8Array(1024 * 1024 + 1);

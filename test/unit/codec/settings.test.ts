@@ -83,7 +83,7 @@ describe('settings are turned away before they are proposed', () => {
     ['a field that is misspelt', { fields: { 'breaker.openMS': '5' } }, ['breaker.openMs']],
     ['a field of nobody', { fields: { owner: 'ann' } }, ['x-owner']],
     ['a number out of its range', { fields: { panicPercent: '101' } }, ['100', '101']],
-    ['no number', { fields: { 'retry.attemptsMax': '' } }, ['retry.attemptsMax', '10']],
+    ['no number', { fields: { 'retry.maxAttempts': '' } }, ['retry.maxAttempts', '10']],
     ['instances that cannot be counted', { fields: { expected: '2.5' } }, ['expected', '2.5']],
     ['part of an instance', { fields: { subset: '2.5' } }, ['subset', '2.5']],
     [

@@ -35,7 +35,7 @@ function row(member: object, view: object | undefined = {}, more: object = {}): 
       name: 'r3',
       role: 'follower',
       version: '0.1.0',
-      knownVersion: 3,
+      maxSupportedVersion: 3,
       disk: 'ok',
       commitIndex: 100,
       ...addresses,
@@ -67,7 +67,7 @@ it.each<[string, MemberView, 'healthy' | 'following' | 'not following']>([
   ['lost its leader', row({}, { hasQuorum: false }), 'not following'],
   ['has moved', row({ configuredAddress: 'old:1' }, { leader: undefined }), 'not following'],
   ['is dead', mute(SILENT), 'not following'],
-  ['is too old', mute({ ...SILENT, knownVersion: 2 }), 'not following'],
+  ['is too old', mute({ ...SILENT, maxSupportedVersion: 2 }), 'not following'],
 ])('one that %s', (_what, member, state) => {
   const trouble = troubleOf(member, STANDING);
   expect(trouble === undefined).toBe(state === 'healthy');
@@ -80,7 +80,7 @@ it('what only we do not reach is no trouble of the cluster, and counts as the ot
   expect(troubleOf(unseen, STANDING)).toBeUndefined();
   expect(follows(unseen, STANDING)).toBe(true);
   const others = ['r1', 'r2'].map((name) => row({ name, voter: true }));
-  const of = { ...STANDING, votersWanted: 3 };
+  const of = { ...STANDING, targetVoters: 3 };
   expect(describeFailures(of, [...others, unseen])).toMatchInlineSnapshot(
     `"survives the loss of one"`,
   );
@@ -104,14 +104,14 @@ it('the word of a member without a quorum costs nobody a disk or a process eithe
   expect(troubleOf(silent, cutOff)).not.toMatch(DISTURBING);
   const alone = { ...cutOff, leader: undefined };
   const own = row({ name: 'r1', voter: true }, { hasQuorum: false });
-  const { message, remedy } = noQuorum(picture(alone, [own, silent, silent]));
+  const { message, hint } = noQuorum(picture(alone, [own, silent, silent]));
   expect(message, 'the other two may have one').toMatchInlineSnapshot(
     `"r1 has no quorum, so there are no writes and no consistent reads through it"`,
   );
-  expect(remedy).toMatchInlineSnapshot(
+  expect(hint).toMatchInlineSnapshot(
     `"see on their machines whether they run, and start those that do not: r3, r3, not heard by r1; only if the disks of most members are lost, see \`rollcall recover --help\`"`,
   );
-  expect(remedy).not.toMatch(/restart|empty/);
+  expect(hint).not.toMatch(/restart|empty/);
   expect(noQuorum(picture(alone, [own, own, silent])).message).toMatchInlineSnapshot(
     `"no quorum: writes and consistent reads are unavailable"`,
   );
@@ -121,7 +121,7 @@ it('a quorum and too few that follow are never said together, however slow some 
   const late = ['r1', 'r2', 'r3'].map((name) => row({ name, voter: true }, { hasQuorum: false }));
   const gone = ['r1', 'r2', 'r3'].map((name) => mute({ ...SILENT, name, voter: true }));
   for (const rows of [late, gone]) {
-    const of = { ...STANDING, votersWanted: 3 };
+    const of = { ...STANDING, targetVoters: 3 };
     expect(describeFailures(of, rows)).toMatchSnapshot();
     expect(describeFollowing(of, rows)).toMatchSnapshot();
   }
@@ -131,7 +131,7 @@ it('says who keeps the cluster version from rising, and whether its operator is 
   const of = (known: number[], autoUpgrade = false) =>
     describeVersion(
       { ...STANDING, autoUpgrade },
-      known.map((knownVersion, i) => row({ name: `r${i + 1}`, knownVersion })),
+      known.map((maxSupportedVersion, i) => row({ name: `r${i + 1}`, maxSupportedVersion })),
     );
   expect(of([3, 3, 3])).toMatchInlineSnapshot(`"0.1.0, cluster version 3"`);
   expect(of([4, 3, 4])).toMatchInlineSnapshot(
@@ -188,8 +188,8 @@ it('lets no member be stopped where there is no quorum', () => {
 it('says what the cluster survives, and who has no vote yet', () => {
   const voters = ['r1', 'r2', 'r3'].map((name) => row({ name, voter: true }));
   const all = [...voters, row({ name: 'r4', voter: false, role: 'learner' })];
-  const of = (votersWanted: number, rows = all) =>
-    describeFailures({ ...STANDING, votersWanted }, rows);
+  const of = (targetVoters: number, rows = all) =>
+    describeFailures({ ...STANDING, targetVoters }, rows);
   expect(of(0)).toMatchInlineSnapshot(`"survives the loss of one; r4 without a vote"`);
   expect(of(5)).toMatchInlineSnapshot(
     `"survives the loss of one; 3 voters of 5 wanted; r4 without a vote"`,
@@ -207,7 +207,7 @@ it('counts who answers where none leads, whether enough do or not', () => {
   );
   const dead = voters.slice(1).map(() => mute({ ...SILENT, voter: true }));
   const of = (rows: MemberView[]) =>
-    describeFailures({ ...STANDING, leader: undefined, hasQuorum: false, votersWanted: 3 }, rows);
+    describeFailures({ ...STANDING, leader: undefined, hasQuorum: false, targetVoters: 3 }, rows);
   expect(of([voters[0]!, ...dead])).toMatchInlineSnapshot(
     `"no writes through r1: 1 of 3 voters answers"`,
   );

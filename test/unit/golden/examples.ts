@@ -82,7 +82,12 @@ const LIMITS = { ...node('/limits', bytes('{"rps":100}')), author: ANN };
 
 const STAGING = rootOf('staging');
 
-const TOKEN = { kind: 'token', roles: ['service'], hash: 'ab'.repeat(32), endsAt: TIME } as const;
+const TOKEN = {
+  kind: 'token',
+  roles: ['service'],
+  hash: 'ab'.repeat(32),
+  expiresAt: TIME,
+} as const;
 
 const ISSUER = {
   kind: 'issuer',
@@ -232,7 +237,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
   'a token that was renewed': {
     table: 'rule',
     name: 'web',
-    rule: { ...TOKEN, former: { hash: 'cd'.repeat(32), endsAt: TIME } },
+    rule: { ...TOKEN, former: { hash: 'cd'.repeat(32), expiresAt: TIME } },
   },
   'a token with a TTL': { table: 'rule', name: 'web', rule: { ...TOKEN, ttlMs: 86_400_000 } },
   'a token of a namespace': { table: 'rule', name: `${STAGING}/ci`, rule: TOKEN },

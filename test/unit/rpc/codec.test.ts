@@ -93,15 +93,15 @@ describe('service definitions', () => {
       'GetService',
       'SetService',
       'SetOverride',
-      'LiftOverride',
+      'DeleteOverride',
       'Overrides',
       'Suspects',
       'DropSuspects',
       'Departures',
-      'Hold',
+      'RegisterStream',
       'SetState',
-      'Keep',
-      'Leave',
+      'RegisterTtl',
+      'DeregisterTtl',
     ]);
   });
 });

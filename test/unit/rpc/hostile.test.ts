@@ -71,11 +71,11 @@ describe('decoding hostile bytes', () => {
   });
 
   it('takes fractions that come packed, and refuses half of one', () => {
-    const bytes = codec('ExamineResponse').encode({ writesMs: [0.5, 12.25] });
-    expect(codec('ExamineResponse').decode(bytes).writesMs).toEqual([0.5, 12.25]);
+    const bytes = codec('DiagnoseResponse').encode({ writesMs: [0.5, 12.25] });
+    expect(codec('DiagnoseResponse').decode(bytes).writesMs).toEqual([0.5, 12.25]);
     const half = Buffer.from(bytes.subarray(0, bytes.length - 4));
     half[half.indexOf(16)] = 12;
-    expect(() => codec('ExamineResponse').decode(half)).toThrowErrorMatchingInlineSnapshot(
+    expect(() => codec('DiagnoseResponse').decode(half)).toThrowErrorMatchingInlineSnapshot(
       `[RangeError: a number reaches past its message]`,
     );
   });

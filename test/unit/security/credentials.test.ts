@@ -8,14 +8,14 @@ import { errorWith } from '../../support/errors.js';
 const { folder, ca, own, files, read, refusalOf } = await setUpCredentials();
 
 it('good files are read, with who they are and until when', async () => {
-  const { cert, key, ca: trusted, identities, endsAt } = await read({});
+  const { cert, key, ca: trusted, identities, expiresAt } = await read({});
   expect({ cert, key: key.reveal(), trusted }).toEqual({
     cert: own.cert,
     key: own.key,
     trusted: ca.cert,
   });
   expect(identities).toEqual([r1]);
-  expect(endsAt - Date.now()).toBeGreaterThan(86_000_000);
+  expect(expiresAt - Date.now()).toBeGreaterThan(86_000_000);
 });
 
 it('files glued together without a newline are as good as others', async () => {

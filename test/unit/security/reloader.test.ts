@@ -103,16 +103,16 @@ it('links that Kubernetes turns to a new folder are followed', async () => {
 
 it('a certificate that nobody renews is called to mind, once a day', async () => {
   vi.useFakeTimers({ toFake: ['Date'] });
-  const { endsAt } = watched.current;
+  const { expiresAt } = watched.current;
   const lookAt = async (now: number) => {
     vi.setSystemTime(now);
     await watched.look();
     return log.warn.mock.calls.length;
   };
-  expect(await lookAt(endsAt - 4 * 3_600_000)).toBe(0);
-  expect(await lookAt(endsAt - 2 * 3_600_000)).toBe(1);
-  expect(await lookAt(endsAt + 3_600_000)).toBe(1);
-  expect(await lookAt(endsAt + 23 * 3_600_000)).toBe(2);
+  expect(await lookAt(expiresAt - 4 * 3_600_000)).toBe(0);
+  expect(await lookAt(expiresAt - 2 * 3_600_000)).toBe(1);
+  expect(await lookAt(expiresAt + 3_600_000)).toBe(1);
+  expect(await lookAt(expiresAt + 23 * 3_600_000)).toBe(2);
   expect(watched.problem).toBeUndefined();
 });
 

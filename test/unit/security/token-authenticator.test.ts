@@ -9,7 +9,7 @@ import { Bearers } from '../../../src/security/auth/token-authenticator.js';
 
 const SECRET = 's'.repeat(43);
 const hash = createHash('sha256').update(SECRET).digest('hex');
-const RULE: TokenRule = { kind: 'token', roles: ['service'], hash, endsAt: 0 };
+const RULE: TokenRule = { kind: 'token', roles: ['service'], hash, expiresAt: 0 };
 const HOME = { address: '10.0.0.7', isLocal: false };
 const right = `Bearer ${tokenText('web', SECRET)}`;
 const owner = `Bearer ${tokenText('owner', SECRET)}`;
@@ -54,7 +54,7 @@ test('the token of a data directory is that member, on its own machine alone', a
   const { bearers } = setting();
   expect(bearers.identify(owner, { ...HOME, isLocal: true })).toEqual({
     identity: 'member:r1',
-    endsAt: 0,
+    expiresAt: 0,
   });
   expect(await bearers.identify(owner, HOME)).not.toHaveProperty('identity');
 });
@@ -68,7 +68,7 @@ test('whoever shows a wrong token hears so before his client takes the member fo
 test('a right token is good at once, while others try its name from its own address', async () => {
   const { bearers } = setting();
   for (let i = 0; i < 100; i++) await bearers.identify(wrong, HOME);
-  expect(bearers.identify(right, HOME)).toEqual({ identity: 'token:web', endsAt: 0 });
+  expect(bearers.identify(right, HOME)).toEqual({ identity: 'token:web', expiresAt: 0 });
 });
 
 test('a token that is unknown is refused in the same words and time as one whose secret is wrong', async () => {

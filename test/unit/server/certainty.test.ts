@@ -28,7 +28,7 @@ function begin() {
   const access = behind.parts.clients.gate;
   trio.cut.add(trio.idOf(behind));
   rule('ip:10.0.0.7', { kind: 'holder', roles: ['caller'] });
-  rule('web', { kind: 'token', roles: ['caller'], hash, endsAt: 0 });
+  rule('web', { kind: 'token', roles: ['caller'], hash, expiresAt: 0 });
   trio.cut.clear();
   expect(access.isStranger(['ip:10.0.0.7'])).toBe(true);
   return { trio, behind, access };
@@ -61,7 +61,7 @@ test('so is whoever shows a token that was made there', async () => {
     ...{ address: '10.0.0.8', isLocal: false },
   });
   trio.pass(300);
-  expect(await found).toEqual({ identity: 'token:web', endsAt: 0 });
+  expect(await found).toEqual({ identity: 'token:web', expiresAt: 0 });
 });
 
 test('however many strangers come, they cost the members ten reads a second', () => {

@@ -28,8 +28,8 @@ function statusOf(id: typeof B, of: Partial<MemberStatus>): MemberStatus {
     disk: 'ok',
     hasClients: true,
     version: 'test',
-    knownVersion: 1,
-    peerProof: 'none',
+    maxSupportedVersion: 1,
+    peerAuth: 'none',
     slowReaders: [],
     callCounts: [],
   } as const;

@@ -30,7 +30,7 @@ test.each<[string, MembershipRequest, boolean]>([
   const codes: (string | undefined)[] = [];
   const ports = {
     raft: { leader: asMemberId('r1') },
-    peers: { knownVersion: () => 99, statuses: new Map([['r1', {}]]) },
+    peers: { maxSupportedVersion: () => 99, statuses: new Map([['r1', {}]]) },
     clock: { nowMs: () => 0 },
     outgoing: { send: (_to: string, message: unknown) => void sent.push(message) },
   } as unknown as QuestionsPorts;

@@ -17,7 +17,7 @@ test('a scrape shows what the member is at that moment', async () => {
   expect(before).toContain('rollcall_cluster_info{cluster_id="c1",generation="1"} 1\n');
   expect(before).toContain('rollcall_raft_role{role="leader"} 1\n');
   expect(before).toContain('rollcall_raft_role{role="follower"} 0\n');
-  expect(before).toContain('rollcall_confirmation_age_seconds 0.25\n');
+  expect(before).toContain('rollcall_raft_last_contact_seconds 0.25\n');
   expect(before).toContain('rollcall_build_info{version="0.1.0"} 1\n');
   term = 8;
   expect(await metrics.registry.metrics()).toContain('rollcall_raft_term 8\n');
@@ -145,7 +145,7 @@ test('the certificate in use is watched: how long it is good for, and whether ne
   };
   expect(await values()).toEqual([]);
   metrics.certificate({
-    current: { endsAt: Date.now() + 3_600_500 },
+    current: { expiresAt: Date.now() + 3_600_500 },
     problem: 'a key that does not fit',
   });
   const [valid, refused] = await values();
@@ -172,7 +172,7 @@ async function listed(): Promise<string[]> {
   metrics.request('Tree.Get', 'OK', 0.001);
   metrics.door('zookeeper', () => ({ connections: 1, watches: 1 }));
   metrics.plaintext('client', new EventEmitter());
-  metrics.certificate({ current: { endsAt: 0 }, problem: undefined });
+  metrics.certificate({ current: { expiresAt: 0 }, problem: undefined });
   const all = await metrics.registry.getMetricsAsJSON();
   const own = all.filter(({ name }) => !/^rollcall_(process|nodejs)_/.test(name));
   return own.map(({ name, type, help, values }) => {

@@ -6,5 +6,5 @@ test('a member serves without the token of its directory where that cannot be wr
   const logged: object[] = [];
   const logger = { warn: (fields: object) => void logged.push(fields) };
   expect(await writeOwnerToken(join('/proc', 'nowhere'), logger)).toBeUndefined();
-  expect(logged).toMatchObject([{ event: 'owner.unwritten' }]);
+  expect(logged).toMatchObject([{ event: 'owner_token.write_failed' }]);
 });

@@ -49,7 +49,7 @@ async function follower(schedule: (operation: unknown, complete: () => void) => 
     for (const sent of messages)
       if (sent.type === 'raft' && sent.message.type === 'appendResponse') acknowledged.push(to);
   };
-  const places = { clientAddress: 'r1:2', httpAddress: 'r1:3', peerProof: 'required' } as const;
+  const places = { clientAddress: 'r1:2', httpAddress: 'r1:3', peerAuth: 'required' } as const;
   const { member } = await assembleMember({
     ...{ self: SELF, boot: 1, history, storage, transport, clock, random },
     logger: { debug() {}, info() {}, warn() {}, error() {} },

@@ -38,7 +38,7 @@ test('a member is told of once when it falls silent, and once when it is back', 
   expect(after(50)).toEqual(['peer.down r2']);
   expect(after(50)).toEqual([]);
   answering.add(R2);
-  expect(after(50)).toEqual(['peer.back r2']);
+  expect(after(50)).toEqual(['peer.up r2']);
 });
 
 test('whoever stood still itself blames nobody', () => {

@@ -174,7 +174,7 @@ export class Solo {
         peerAddress: 'r1:1',
         clientAddress: 'r1:2',
         httpAddress: 'r1:3',
-        peerProof: 'required',
+        peerAuth: 'required',
       }),
       sessionEnded: (cause) => void this.ended.push(cause),
       lacked: (lack) => void this.lacks.push(lack),

@@ -108,14 +108,14 @@ export class Trio {
     const hardState = { term: NO_TERM, votedFor: undefined, commitIndex: NO_INDEX };
     const snapshot = { index: NO_INDEX, ...appliedAt };
     const addresses = { peerAddress: self.peerAddress, clientAddress: '', httpAddress: '' };
-    const peerProof = 'required' as const;
+    const peerAuth = 'required' as const;
     const about = {
       id: self.id,
       name: self.name,
       pid: 1,
       version: 'test',
       ...addresses,
-      peerProof,
+      peerAuth,
     };
     return new Core({
       self: self.id,

@@ -13,7 +13,7 @@ test('two that ask at once are answered one after the other, as their entries ar
     peers: {},
     leading: { isOpen: true, propose: () => {} },
   } as unknown as UpgradesPorts;
-  const upgrades = new Upgrades(self, ports, { knownVersion: KNOWN_VERSION, statusMs: 1 });
+  const upgrades = new Upgrades(self, ports, { maxSupportedVersion: KNOWN_VERSION, statusMs: 1 });
   const answered: string[] = [];
   const by = { who: '', why: '' };
   for (const who of ['first', 'second'])

@@ -187,7 +187,7 @@ describe('what history has dropped', () => {
     const setting = new Setting(2);
     setting.do(create('/a'), create('/a/x'), set('/a/x', '1'), remove('/a/x'), create('/a/y'));
     const { tree } = setting.driver;
-    expect(tree.historyFloor).toBe(3);
+    expect(tree.compactRevision).toBe(3);
     expect(setting.reader('/a', 'children', 3).take()).toEqual(['deleted /a/x', 'created /a/y']);
     expect(setting.reader('/a', 'children', 2).take()).toEqual(['marked complete [/a/y]']);
   });

@@ -52,7 +52,7 @@ test('a leader whose disk stalls hands over, and does not stand before it is wel
   const events = cluster.said
     .filter(({ member }) => member === leader.name)
     .map(({ fields }) => fields.event);
-  expect(events.filter((event) => event !== 'peer.down' && event !== 'peer.back')).toEqual([
+  expect(events.filter((event) => event !== 'peer.down' && event !== 'peer.up')).toEqual([
     'disk.stalled',
   ]);
   expect(cluster.problems).toEqual([]);

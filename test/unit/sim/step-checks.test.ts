@@ -221,11 +221,17 @@ describe('what leaves a member', () => {
 });
 
 it('nothing of a living member goes back (I5)', () => {
-  for (const what of ['term', 'commitIndex', 'trimmedIndex', 'revision', 'historyFloor'] as const) {
+  for (const what of [
+    'term',
+    'commitIndex',
+    'trimmedIndex',
+    'revision',
+    'compactRevision',
+  ] as const) {
     const setting = new Setting();
     const monotony = new Monotony('r1', setting.problem);
     const marks = { term: asTerm(3), commitIndex: asIndex(9), trimmedIndex: asIndex(3) };
-    const all = { ...marks, revision: asIndex(9), historyFloor: asIndex(3) };
+    const all = { ...marks, revision: asIndex(9), compactRevision: asIndex(3) };
     monotony.look(all, all);
     expect(setting.found).toBe('');
     const back = { ...all, [what]: 1 };
@@ -237,7 +243,7 @@ it('nothing of a living member goes back (I5)', () => {
 it('nobody applies what is not committed (I5)', () => {
   const setting = new Setting();
   const marks = { term: asTerm(1), commitIndex: asIndex(1), trimmedIndex: asIndex(0) };
-  const tree = { revision: asIndex(2), historyFloor: asIndex(0) };
+  const tree = { revision: asIndex(2), compactRevision: asIndex(0) };
   new Monotony('r1', setting.problem).look(marks, tree);
   expect(setting.found).toMatch(/I5: r1 has applied 2, and committed is 1/);
 });

@@ -18,7 +18,7 @@ const versions = ({ members }: DamagedCluster) =>
 
 async function exchange(cluster: DamagedCluster, sim: SimMember, known: number): Promise<void> {
   sim.stop('kill');
-  sim.knownVersion = known;
+  sim.maxSupportedVersion = known;
   sim.failure = undefined;
   sim.start();
   await cluster.until('it is back', () => cluster.leader !== undefined && sim.isUp);
@@ -29,7 +29,7 @@ async function exchange(cluster: DamagedCluster, sim: SimMember, known: number):
 }
 
 test('members are upgraded, go back, and are upgraded again: the version waits for the operator', async () => {
-  const cluster = await DamagedCluster.founded(11, { ...SHORT_LOG, knownVersion: NOW });
+  const cluster = await DamagedCluster.founded(11, { ...SHORT_LOG, maxSupportedVersion: NOW });
   for (const known of [NEXT, NOW, NEXT]) {
     for (const sim of cluster.members) {
       await exchange(cluster, sim, known);
@@ -54,7 +54,7 @@ test('members are upgraded, go back, and are upgraded again: the version waits f
 });
 
 test('the version waits for a member that is not upgraded, or does not answer, and the operator hears of whom', async () => {
-  const cluster = await DamagedCluster.founded(12, { knownVersion: NOW });
+  const cluster = await DamagedCluster.founded(12, { maxSupportedVersion: NOW });
   const [one, two, three] = cluster.members as [SimMember, SimMember, SimMember];
   expect(await askUpgrade(cluster)).toMatchObject({ code: undefined, revision: 0 });
   for (const sim of [one, two]) await exchange(cluster, sim, NEXT);
@@ -73,7 +73,7 @@ test('the version waits for a member that is not upgraded, or does not answer, a
 });
 
 test('where the operator wants no more questions it rises with the last upgrade, through changes of the leader', async () => {
-  const cluster = await DamagedCluster.founded(13, { knownVersion: NOW, ...SHORT_LOG });
+  const cluster = await DamagedCluster.founded(13, { maxSupportedVersion: NOW, ...SHORT_LOG });
   const [one, two, three] = cluster.members as [SimMember, SimMember, SimMember];
   await exchange(cluster, one, NEXT);
   const { code, text } = await askUpgrade(cluster, { isAuto: true });

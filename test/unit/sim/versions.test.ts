@@ -16,18 +16,18 @@ const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logKeptByt
 
 /** Three members, the last of which is of the older build, and an operator who wants no questions. */
 async function mixed(tuning: object = {}): Promise<[DamagedCluster, SimMember]> {
-  const cluster = new DamagedCluster(7, { ...tuning, knownVersion: NOW });
+  const cluster = new DamagedCluster(7, { ...tuning, maxSupportedVersion: NOW });
   const [one, two, old] = cluster.members as [SimMember, SimMember, SimMember];
-  for (const member of [one, two]) member.knownVersion = NEXT;
+  for (const member of [one, two]) member.maxSupportedVersion = NEXT;
   for (const member of cluster.members) member.start();
   await cluster.pass(3_000);
   await askUpgrade(cluster, { isAuto: true });
   return [cluster, old];
 }
 
-function restart(sim: SimMember, knownVersion: number): void {
+function restart(sim: SimMember, maxSupportedVersion: number): void {
   sim.stop('kill');
-  sim.knownVersion = knownVersion;
+  sim.maxSupportedVersion = maxSupportedVersion;
   sim.failure = undefined;
   sim.start();
 }
@@ -41,7 +41,10 @@ async function left(tuning: object = {}): Promise<[DamagedCluster, SimMember]> {
   restart(old, NEXT);
   const said = () => {
     const core = cluster.leader?.member?.core;
-    return cluster.leader !== old && core?.peers.statuses.get(old.id)?.status.knownVersion === NEXT;
+    return (
+      cluster.leader !== old &&
+      core?.peers.statuses.get(old.id)?.status.maxSupportedVersion === NEXT
+    );
   };
   await cluster.until('it has said what it knows', said);
   old.stop('kill');
@@ -112,7 +115,7 @@ test('a state that it cannot read is refused before it is installed, and is not 
 
 test('a member that goes back to an older build does not start, and its disk stays as it is', async () => {
   for (const tuning of [{}, SHORT_LOG]) {
-    const cluster = await DamagedCluster.founded(7, { ...tuning, knownVersion: NEXT });
+    const cluster = await DamagedCluster.founded(7, { ...tuning, maxSupportedVersion: NEXT });
     expect(versions(cluster)).toEqual([NEXT, NEXT, NEXT]);
     await cluster.write(60);
     const old = cluster.members.find((one) => one !== cluster.leader)!;

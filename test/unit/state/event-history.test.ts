@@ -59,7 +59,7 @@ describe('history', () => {
   it('says compacted when it is gone, by count', () => {
     const driver = new Driver(new Tree({ historyEventsMax: 2 }));
     for (const path of ['/a', '/b', '/c']) driver.ask(create(path));
-    expect(driver.tree.historyFloor).toBe(1);
+    expect(driver.tree.compactRevision).toBe(1);
     expect(pathsSince(driver.tree, 0)).toBe('compacted');
     expect(pathsSince(driver.tree, 1)).toEqual([
       [2, '/b'],
@@ -129,7 +129,7 @@ describe('history', () => {
   it('that cannot hold even one batch holds none', () => {
     const driver = new Driver(new Tree({ historyBytesMax: 100 }));
     driver.ask(create('/a', { data: new Uint8Array(500) }));
-    expect(driver.tree.historyFloor).toBe(1);
+    expect(driver.tree.compactRevision).toBe(1);
     expect(pathsSince(driver.tree, 1)).toEqual([]);
   });
 });

@@ -104,7 +104,7 @@ describe('somebody has the roles', () => {
   });
 
   it('of his token, until that is removed', () => {
-    const token: Rule = { kind: 'token', roles: ['operator'], hash: 'ab'.repeat(32), endsAt: 0 };
+    const token: Rule = { kind: 'token', roles: ['operator'], hash: 'ab'.repeat(32), expiresAt: 0 };
     const driver = enforced({ ci: token });
     expect(driver.as('token:ci', create('/x'))).toBe('created');
     driver.ask({ kind: 'removeRule', what: 'token', name: 'ci', ...BY });
@@ -112,7 +112,7 @@ describe('somebody has the roles', () => {
   });
 
   it('that his token was given last, in place of those that it was made with', () => {
-    const token: Rule = { kind: 'token', roles: ['operator'], hash: 'ab'.repeat(32), endsAt: 5 };
+    const token: Rule = { kind: 'token', roles: ['operator'], hash: 'ab'.repeat(32), expiresAt: 5 };
     const driver = enforced({ ci: token });
     driver.ask(setRule('token:ci', holder('caller')));
     expect(driver.as('token:ci', create('/x'))).toBe('DENIED');

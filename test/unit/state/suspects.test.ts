@@ -340,8 +340,8 @@ describe('an instance that was registered with a token', () => {
 
   function withToken() {
     const driver = enforced({ web: { kind: 'role', grants: ['register web'] } });
-    const endsAt = driver.time + LIFETIME_MS;
-    driver.ask(setRule('web', { kind: 'token', roles: ['web'], hash: 'ab'.repeat(32), endsAt }));
+    const expiresAt = driver.time + LIFETIME_MS;
+    driver.ask(setRule('web', { kind: 'token', roles: ['web'], hash: 'ab'.repeat(32), expiresAt }));
     return registered(driver, { identities: ['token:web'] });
   }
 

@@ -14,7 +14,7 @@ test('a cluster for tests begins with the newest version that its build knows', 
     founders: [self],
     network: new MemoryNetwork({ schedule: () => {}, policy: CALM_POLICY }),
     random: createSeededRandom(1),
-    tuning: { ...TEST_TUNING, knownVersion: KNOWN_VERSION + 1 },
+    tuning: { ...TEST_TUNING, maxSupportedVersion: KNOWN_VERSION + 1 },
     doors: [],
   });
   onTestFinished(() => member.close());

@@ -4,7 +4,12 @@
  */
 
 import { type AddressInfo, createServer, connect as openSocket, type Socket } from 'node:net';
-import { type Client, connect, type Registration, type RollEvent } from '../../../client/index.js';
+import {
+  type Client,
+  connect,
+  type InstanceEvent,
+  type Registration,
+} from '../../../client/index.js';
 import { servicePath } from '../../../codec/instance.js';
 import { parseHostPort } from '../../../lib/net/address.js';
 import { RollcallError } from '../../../model/errors.js';
@@ -196,12 +201,12 @@ export class Fleet {
 }
 
 /** A suspect counts as gone: the cluster has noticed the crash. */
-function isGone(event: RollEvent, id: string): boolean {
+function isGone(event: InstanceEvent, id: string): boolean {
   if (event.type === 'leave') return event.instance.id === id;
   return event.type === 'change' && event.instance.id === id && event.instance.suspect === true;
 }
 
-function isThere(event: RollEvent, id: string): boolean {
+function isThere(event: InstanceEvent, id: string): boolean {
   if (event.type === 'snapshot') return event.instances.some((instance) => instance.id === id);
   return event.type === 'join' && event.instance.id === id;
 }

@@ -37,7 +37,7 @@ export function addDoctor(program: Command): void {
     .quickAction(runDoctor)
     .examples([
       ['', '0: nothing was found; 1: something was; 3: no quorum'],
-      ['-o json | jq -r ".findings[].remedy"', 'for scripts'],
+      ['-o json | jq -r ".findings[].hint"', 'for scripts'],
       ['--bundle trouble.json.gz', 'without data of nodes, keys or tokens'],
     ]);
 }

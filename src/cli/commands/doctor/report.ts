@@ -1,6 +1,6 @@
-/** What the doctor looks at, and what it says of it: the worst first, each with its remedy; and what is well. Pure. */
+/** What the doctor looks at, and what it says of it: the worst first, each with its hint; and what is well. Pure. */
 
-import type { Examination, MemberStatusView, ServiceSummary } from '../../../client/index.js';
+import type { MemberDiagnostics, MemberStatusView, ServiceSummary } from '../../../client/index.js';
 import { describeStates } from '../../../format/expected-instances.js';
 import {
   certificateTrouble,
@@ -70,9 +70,9 @@ type Paint = (text: string, level: Level | 'ok') => string;
 
 export function reportLines(facts: Looked, findings: readonly Finding[], paint: Paint): string[] {
   const { members } = facts;
-  const lines = findings.flatMap(({ level, who, what, remedy }) => [
+  const lines = findings.flatMap(({ level, who, what, hint }) => [
     `${paint(level.padEnd(7), level)}  ${printable(who === '' ? what : `${who}: ${what}`)}`,
-    `         remedy: ${printable(remedy)}`,
+    `         hint: ${printable(hint)}`,
   ]);
   const isExamined = ({ examination }: MemberFacts) => examination !== undefined;
   const [examined, others] = [
@@ -123,12 +123,12 @@ function lookAtQuorum({ members, status }: ClusterFacts): Finding[] {
   const spare = alive - quorumSize(voters.length);
   if (spare > 0) return [];
   const what = describeFailures(status, members);
-  const remedy =
+  const hint =
     alive < voters.length
       ? 'bring back the members that are missing: they are named here'
       : 'run three members or more: `rollcall serve --join` adds one';
   const level = status.hasQuorum ? 'warning' : 'broken';
-  return [{ check: 'quorum', level, who: '', what, remedy }];
+  return [{ check: 'quorum', level, who: '', what, hint }];
 }
 
 function lookAtServices({ unhealthy }: ClusterFacts): Finding[] {
@@ -138,7 +138,7 @@ function lookAtServices({ unhealthy }: ClusterFacts): Finding[] {
     level: summary.health === 'down' && summary.reason !== 'empty' ? 'broken' : 'warning',
     who: summary.service,
     what: `${describeHealth(summary)} (${describeStates(summary)})`,
-    remedy: serviceRemedy(summary),
+    hint: serviceRemedy(summary),
   }));
 }
 
@@ -165,13 +165,13 @@ function lookAtPorts({ members }: ClusterFacts): Finding[] {
         const whose = isPeer
           ? 'every member must reach it'
           : 'so clients on its machine do not either';
-        const remedy = `open it from ${member.name} in firewalls, security groups and network policies: ${whose}`;
+        const hint = `open it from ${member.name} in firewalls, security groups and network policies: ${whose}`;
         return {
           check: 'ports',
           level: isPeer ? 'broken' : 'warning',
           who: member.name,
           what,
-          remedy,
+          hint,
         };
       }),
   );
@@ -186,9 +186,9 @@ function lookAtClocks({ members }: ClusterFacts): Finding[] {
     const offMs = aheadMs - middle.aheadMs;
     if (Math.abs(offMs) <= CLOCK_MS_MAX + withinMs + middle.withinMs) return [];
     const what = `its clock is ${describeDuration(Math.abs(offMs))} ${offMs > 0 ? 'ahead of' : 'behind'} the others`;
-    const remedy =
+    const hint =
       'let chrony or systemd-timesyncd set it: certificates, tokens and the times of events go by it, elections and sessions do not';
-    return [{ check: 'clocks', level: 'warning', who: member.name, what, remedy }];
+    return [{ check: 'clocks', level: 'warning', who: member.name, what, hint }];
   });
 }
 
@@ -197,22 +197,22 @@ function lookAtVersions({ members, status }: ClusterFacts): Finding[] {
   for (const row of members) {
     if (isAbsent(row)) continue;
     const { member } = row;
-    const { version, knownVersion } = row.view ?? member;
+    const { version, maxSupportedVersion } = row.view ?? member;
     // Two builds between releases may call themselves the same.
-    const build = `${version} (cluster version ${knownVersion})`;
+    const build = `${version} (cluster version ${maxSupportedVersion})`;
     builds.set(build, [...(builds.get(build) ?? []), member.name]);
   }
   const isMixed = builds.size > 1;
-  const newest = Math.min(...members.map(({ member }) => member.knownVersion));
+  const newest = Math.min(...members.map(({ member }) => member.maxSupportedVersion));
   if (!isMixed && (status.autoUpgrade || newest <= status.clusterVersion)) return [];
   const list = [...builds].map(([version, names]) => `${names.join(', ')}: ${version}`).join('; ');
   const what = isMixed
     ? `the members run different builds: ${list}`
     : `what newer builds can do waits: ${describeVersion(status, members)}`;
-  const remedy = isMixed
+  const hint = isMixed
     ? 'upgrade the others, one after the other: see docs/operations/upgrading.md'
     : 'run `rollcall upgrade` once you do not want to go back';
-  return [{ check: 'versions', level: 'warning', who: '', what, remedy }];
+  return [{ check: 'versions', level: 'warning', who: '', what, hint }];
 }
 
 function lookAtAccess({ members, status }: ClusterFacts): Finding[] {
@@ -232,8 +232,8 @@ function lookAtCertificates({ members, now }: ClusterFacts): Finding[] {
   return members.flatMap(({ member, view, examination }): Finding[] => {
     const common = { check: 'certificates', who: member.name } as const;
     const trouble = view && certificateTrouble(view, now);
-    const problem = examination?.certificateProblem ?? '';
-    const hasEnded = view !== undefined && view.certificateEndsAt < now;
+    const problem = examination?.certificateError ?? '';
+    const hasEnded = view !== undefined && view.certificateExpiresAt < now;
     const found: Finding[] = [];
     if (trouble !== undefined)
       found.push({ ...common, level: hasEnded ? 'broken' : 'warning', ...trouble });
@@ -242,7 +242,7 @@ function lookAtCertificates({ members, now }: ClusterFacts): Finding[] {
         ...common,
         level: 'warning',
         what: `its new certificate files are not taken: ${problem}`,
-        remedy: 'correct the files; until then the old certificate stays in use',
+        hint: 'correct the files; until then the old certificate stays in use',
       });
     return found;
   });
@@ -264,12 +264,12 @@ export interface Finding {
   /** Name of a member or a service; empty: the cluster. */
   readonly who: string;
   readonly what: string;
-  readonly remedy: string;
+  readonly hint: string;
 }
 
 export interface MemberFacts extends MemberView {
   /** Of its machine. */
-  readonly examination: Examination | undefined;
+  readonly examination: MemberDiagnostics | undefined;
   /** Why there is none; else empty. */
   readonly unexamined: string;
 }
@@ -301,8 +301,7 @@ type Plain = Omit<Finding, 'who'>;
 
 const UNEXAMINED = {
   ...({ check: 'members', level: 'warning' } as const),
-  remedy:
-    'ask again; if that does not help, upgrade it if it is older than this command, or ask with a role that may operate',
+  hint: 'ask again; if that does not help, upgrade it if it is older than this command, or ask with a role that may operate',
 };
 
 function findOfMachines(members: readonly MemberFacts[]): Finding[] {
@@ -323,47 +322,46 @@ function findOfMachine({ member, examination, unexamined }: MemberFacts): Findin
   return looks.flatMap((look) => look(examination)).map((found) => ({ ...found, who }));
 }
 
-function lookAtDisk({ disk }: Examination): Plain[] {
+function lookAtDisk({ disk }: MemberDiagnostics): Plain[] {
   const { writesMs, problem, freeBytes, totalBytes = 0 } = disk;
   const slow = speedProblem(writesMs, problem);
   if (freeBytes === undefined) return slow;
   const isFull = freeBytes < DISK_FREE_BYTES_LOW;
   if (!isFull && freeBytes * 100 >= totalBytes * DISK_LOW_PERCENT) return slow;
   const what = `its disk has ${describeSize(freeBytes)} of ${describeSize(totalBytes)} left`;
-  const remedy =
-    'make room, or give it a larger one: a member whose log does not fit any more stops';
-  return [...slow, { check: 'disk', level: isFull ? 'broken' : 'warning', what, remedy }];
+  const hint = 'make room, or give it a larger one: a member whose log does not fit any more stops';
+  return [...slow, { check: 'disk', level: isFull ? 'broken' : 'warning', what, hint }];
 }
 
 function speedProblem(writesMs: readonly number[], problem: string): Plain[] {
-  const remedy =
+  const hint =
     'see what else writes to this disk (`iostat -x 1`), and keep the data directory on a local SSD of its own';
   if (problem !== '') {
     const what = `it cannot write to its disk as it should: ${problem}`;
-    return [{ check: 'disk', level: 'broken', what, remedy }];
+    return [{ check: 'disk', level: 'broken', what, hint }];
   }
   const median = writesMs[writesMs.length >> 1] ?? 0;
   const longest = writesMs.at(-1) ?? 0;
   if (median < WRITE_SLOW_MS && longest < WRITE_STALLED_MS) return [];
   const what = `a small write takes ${Math.round(median)} ms until it is on its disk, and up to ${Math.round(longest)} ms`;
   const level = longest < WRITE_STALLED_MS ? 'warning' : 'broken';
-  return [{ check: 'disk', level, what, remedy }];
+  return [{ check: 'disk', level, what, hint }];
 }
 
-function lookAtFiles({ files: { open = 0, max, connectionsMax } }: Examination): Plain[] {
+function lookAtFiles({ files: { open = 0, max, connectionsMax } }: MemberDiagnostics): Plain[] {
   if (max === undefined) return [];
   const needed = CONNECTIONS_MAX + DESCRIPTORS_RESERVED;
   const raise = `let it open ${needed}: \`LimitNOFILE=${needed}\` in its systemd unit, or \`ulimit -n ${needed}\``;
   if (open * 100 >= max * FULL_PERCENT) {
     const what = `it has ${open} files and connections open, and may open ${max}`;
-    return [{ check: 'files', level: 'broken', what, remedy: raise }];
+    return [{ check: 'files', level: 'broken', what, hint: raise }];
   }
   if (max >= FILES_MIN) return [];
   const what = `it may open only ${max} files, which leaves room for ${connectionsMax} connections of clients`;
-  return [{ check: 'files', level: 'warning', what, remedy: raise }];
+  return [{ check: 'files', level: 'warning', what, hint: raise }];
 }
 
-function lookAtMemory({ memory }: Examination): Plain[] {
+function lookAtMemory({ memory }: MemberDiagnostics): Plain[] {
   const { residentBytes, limitBytes, heapBytes, heapMaxBytes, swappedBytes = 0 } = memory;
   const found: Plain[] = [];
   const isFull = residentBytes * 100 >= limitBytes * FULL_PERCENT;
@@ -372,26 +370,26 @@ function lookAtMemory({ memory }: Examination): Plain[] {
     const what = isFull
       ? `it takes ${describeSize(residentBytes)} of the ${describeSize(limitBytes)} that it may have`
       : `its heap takes ${describeSize(heapBytes)} of at most ${describeSize(heapMaxBytes)}`;
-    const remedy = isFull
+    const hint = isFull
       ? 'give its machine or container more memory; `rollcall tree du` shows what takes it'
       : 'raise the bound with `NODE_OPTIONS=--max-old-space-size=MEGABYTES`; `rollcall tree du` shows what takes it';
-    found.push({ check: 'memory', level: 'warning', what, remedy });
+    found.push({ check: 'memory', level: 'warning', what, hint });
   }
   if (swappedBytes >= SWAPPED_BYTES) {
     const what = `${describeSize(swappedBytes)} of its memory were moved to disk, and each use of them waits`;
-    const remedy =
+    const hint =
       'turn swap off for it (`MemorySwapMax=0` in its systemd unit), and give it more memory';
-    found.push({ check: 'memory', level: 'warning', what, remedy });
+    found.push({ check: 'memory', level: 'warning', what, hint });
   }
   return found;
 }
 
-function lookAtLoad({ load: { average, processors, heldUpMs } }: Examination): Plain[] {
+function lookAtLoad({ load: { average, processors, eventLoopLagMs } }: MemberDiagnostics): Plain[] {
   const isBusy = average > 2 * processors;
-  if (heldUpMs < HELD_UP_MS && !isBusy) return [];
+  if (eventLoopLagMs < HELD_UP_MS && !isBusy) return [];
   const what = isBusy
     ? `its machine has ${count(processors, 'processor')}, and work for ${Math.round(average)}`
-    : `it was held up for ${Math.round(heldUpMs)} ms at a time`;
-  const remedy = 'find out what else runs there (`top`), and give a member a processor of its own';
-  return [{ check: 'load', level: 'warning', what, remedy }];
+    : `it was held up for ${Math.round(eventLoopLagMs)} ms at a time`;
+  const hint = 'find out what else runs there (`top`), and give a member a processor of its own';
+  return [{ check: 'load', level: 'warning', what, hint }];
 }

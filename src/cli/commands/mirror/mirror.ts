@@ -292,8 +292,8 @@ export async function runMirror(client: Client, source: Source, tag: string): Pr
 }
 
 function sayFailure(error: unknown): number {
-  const { message, remedy, exitCode } = describeFailure(error, 'the endpoints');
-  printFailure(message, remedy);
+  const { message, hint, exitCode } = describeFailure(error, 'the endpoints');
+  printFailure(message, hint);
   return exitCode;
 }
 

@@ -152,8 +152,8 @@ async function registerRunning(client: Client, wanted: Wanted, announce?: Announ
   const registration = await client.register(service, target, options);
   const isStatic = options.static === true;
   if (!isStatic || announce !== undefined) return hold(client, registration, isStatic, announce);
-  const remedy = `\`rollcall deregister ${service}/${registration.id}\``;
-  printLine(`${describeRegistered(registration)}; stays until ${remedy}`);
+  const hint = `\`rollcall deregister ${service}/${registration.id}\``;
+  printLine(`${describeRegistered(registration)}; stays until ${hint}`);
 }
 
 async function announceOf(flags: RegisterFlags, wanted: Wanted): Promise<Announce | undefined> {
@@ -195,8 +195,8 @@ async function hold(
   stop();
   const { service, id } = registration;
   if (registration.signal.aborted) {
-    const remedy = `see \`rollcall why ${service}/${id}\``;
-    throw new Failure(`${service}/${id} ${describeEnd(registration)}`, remedy);
+    const hint = `see \`rollcall why ${service}/${id}\``;
+    throw new Failure(`${service}/${id} ${describeEnd(registration)}`, hint);
   }
   if (isStatic) note(`rollcall: ${service}/${id} stays ${registration.instance.state}`);
   else await leave(registration);
@@ -399,9 +399,9 @@ async function sayIfLate(
   });
   const answers = (await Promise.all(tried)).join(', ');
   if (signal.aborted) return;
-  const remedy =
+  const hint =
     'if it listens on another address, say which with --address; callers cannot reach a unix socket';
-  say(registration, `is still STARTING: nobody accepts on port ${port} (${answers}); ${remedy}`);
+  say(registration, `is still STARTING: nobody accepts on port ${port} (${answers}); ${hint}`);
 }
 
 /** At an address of this machine it would have answered us if it answered anybody else. */

@@ -36,11 +36,11 @@ export async function dryRun(client: Client, wanted: Wanted, where: string): Pro
   try {
     await preview(client, wanted);
   } catch (error) {
-    const { message, remedy, exitCode } = describeFailure(error, where);
+    const { message, hint, exitCode } = describeFailure(error, where);
     // What is wrong with the command line has been found before the cluster is asked.
     if (!isRollcallError(error) || !UNHEARD.has(error.code)) throw error;
     const text = `only the local checks were made, which passed; the cluster has not answered: ${message}`;
-    throw new Exit(exitCode, text, remedy);
+    throw new Exit(exitCode, text, hint);
   }
 }
 
@@ -68,7 +68,7 @@ async function preview(client: Client, wanted: Wanted): Promise<void> {
   for (const line of renderFields([...fields, ['its id', describeHolder(holder)], ['so', so]]))
     printLine(`  ${line}`);
   if (refusal === undefined) return;
-  throw new Exit(refusal.exitCode, `it would be refused: ${so}`, refusal.remedy);
+  throw new Exit(refusal.exitCode, `it would be refused: ${so}`, refusal.hint);
 }
 
 /** Which of them named the address, where none had to be chosen. */

@@ -1,7 +1,7 @@
 /** `rollcall tree history|diff|restore`: what stood at a path, when, by whom and why; and an end to it, for secrets. */
 
 import { byline } from '../../../client/admin/actor.js';
-import type { Client, PastValue, Transaction } from '../../../client/index.js';
+import type { Client, NodeVersion, Transaction } from '../../../client/index.js';
 import { count, describeSize, describeTime } from '../../../format/units.js';
 import { isRollcallError } from '../../../model/errors.js';
 import type { Command, Flags } from '../../context.js';
@@ -57,7 +57,7 @@ export function addHistory(group: Command): void {
     .addHelpText('after', HELP);
 }
 
-function columns(now: number): readonly Column<PastValue>[] {
+function columns(now: number): readonly Column<NodeVersion>[] {
   return [
     { title: 'REVISION', value: ({ revision }) => String(revision), align: 'right' },
     { title: 'SINCE', value: ({ time }) => describeTime(time, now) },
@@ -68,12 +68,12 @@ function columns(now: number): readonly Column<PastValue>[] {
   ];
 }
 
-const WIDE: readonly Column<PastValue>[] = [
+const WIDE: readonly Column<NodeVersion>[] = [
   { title: 'ENDED BY', value: ({ end }) => end?.who ?? '' },
   { title: 'ENDED WHY', value: ({ end }) => end?.reason ?? '' },
 ];
 
-function describeEnd(end: PastValue['end'], now: number): string {
+function describeEnd(end: NodeVersion['end'], now: number): string {
   if (end === undefined) return 'now';
   return `${describeTime(end.time, now)}${end.deleted ? ', deleted' : ''}`;
 }
@@ -86,13 +86,13 @@ async function runHistory(client: Client, path: string, options: HistoryOptions)
 }
 
 /** The latest first; at least one. */
-async function valuesAt(client: Client, path: string): Promise<readonly PastValue[]> {
+async function valuesAt(client: Client, path: string): Promise<readonly NodeVersion[]> {
   const values = await client.history(path);
   if (values.length === 0) throw await noSuchPath(client, path);
   return values;
 }
 
-function valueRow(value: PastValue): object {
+function valueRow(value: NodeVersion): object {
   const { time, end } = value;
   return {
     ...pick(value, 'revision', 'version'),
@@ -114,8 +114,8 @@ async function forgetValues(
     printText(`${path}: ${count(values, 'earlier value')} erased, revision ${revision}`);
   } catch (error) {
     if (!isRollcallError(error, 'NO_NODE')) throw error;
-    const remedy = `see what is kept with \`rollcall tree history ${path}\``;
-    throw new Failure(`nothing to erase: ${error.message}`, remedy);
+    const hint = `see what is kept with \`rollcall tree history ${path}\``;
+    throw new Failure(`nothing to erase: ${error.message}`, hint);
   }
 }
 
@@ -151,7 +151,7 @@ export function addDiff(group: Command): void {
 }
 
 /** Fails with what there is. */
-function valueOfRevision(values: readonly PastValue[], revision: number): PastValue {
+function valueOfRevision(values: readonly NodeVersion[], revision: number): NodeVersion {
   const found = values.find((value) => value.revision === revision);
   if (found !== undefined) return found;
   const kept = values.map((value) => value.revision).join(', ');
@@ -160,8 +160,8 @@ function valueOfRevision(values: readonly PastValue[], revision: number): PastVa
 
 async function printDifference(
   path: string,
-  from: PastValue,
-  to: PastValue | undefined,
+  from: NodeVersion,
+  to: NodeVersion | undefined,
 ): Promise<void> {
   const [before, after] = [textOf(from.data), to === undefined ? '' : textOf(to.data)];
   if (before === undefined || after === undefined) {
@@ -180,7 +180,7 @@ async function printDifference(
   for (const line of patch.trimEnd().split('\n')) printLine(painted(printable(line)));
 }
 
-function nameOf(path: string, { revision }: PastValue): string {
+function nameOf(path: string, { revision }: NodeVersion): string {
   return `${path} ${revision}`;
 }
 
@@ -220,16 +220,16 @@ export function addRestore(group: Command): void {
     ]);
 }
 
-function replaced(path: string, { data }: PastValue, { revision }: PastValue) {
+function replaced(path: string, { data }: NodeVersion, { revision }: NodeVersion) {
   return (t: Transaction) => t.check(path, { modifyRevision: revision }).set(path, data);
 }
 
 /** With the access list that it had. */
-function created(path: string, { data, acl }: PastValue) {
+function created(path: string, { data, acl }: NodeVersion) {
   const isHidden = acl.some(({ scheme, id }) => scheme === 'digest' && id.endsWith(':x'));
   if (isHidden) {
-    const remedy = `make it with \`rollcall tree create ${path} --acl …\`, then restore the value`;
-    throw new Failure(`${path} had an access list that you may not see whole`, remedy);
+    const hint = `make it with \`rollcall tree create ${path} --acl …\`, then restore the value`;
+    throw new Failure(`${path} had an access list that you may not see whole`, hint);
   }
   return (t: Transaction) => t.create(path, data, { acl });
 }

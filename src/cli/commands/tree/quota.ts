@@ -80,8 +80,8 @@ async function changeQuota(client: Client, path: string, options: QuotaOptions):
 function noQuota(quotas: readonly QuotaView[], path: string): Exit {
   const paths = quotas.map((quota) => quota.path);
   const near = describeNear(nearNames(path, paths));
-  const remedy = 'list them with `rollcall tree quota`';
-  return new Failure(`no quota is set on ${path}${near}`, remedy);
+  const hint = 'list them with `rollcall tree quota`';
+  return new Failure(`no quota is set on ${path}${near}`, hint);
 }
 
 /** "12 of 1000 nodes, 3.4 KiB of 10.0 MiB". */

@@ -7,7 +7,7 @@
 import type { ChannelOptions, experimental } from '@grpc/grpc-js';
 import { limitIn } from '../../../model/error-classification.js';
 import { whileWanted } from '../../../rpc/dial-policy.js';
-import { claimOf, type GrpcJs, type RollEndpoint } from '../shared-discovery.js';
+import { claimOf, type GrpcJs, type ServiceEndpoint } from '../shared-discovery.js';
 import { type Leaf, type PolicyTerms, RollPicker } from './picker.js';
 
 export const ROLL_POLICY = 'rollcall';
@@ -46,12 +46,12 @@ interface Listed extends Leaf {
 /** As the resolver told it last, if there was anybody. */
 interface Told {
   /** By the instance's id. */
-  readonly endpoints: ReadonlyMap<string, RollEndpoint>;
+  readonly endpoints: ReadonlyMap<string, ServiceEndpoint>;
   readonly options: ChannelOptions;
   readonly note: string;
 }
 
-type Endpoints = { readonly ok: true; readonly value: RollEndpoint[] } | RollEndpoint[];
+type Endpoints = { readonly ok: true; readonly value: ServiceEndpoint[] } | ServiceEndpoint[];
 
 /** One channel's. */
 class RollPolicy implements experimental.LoadBalancer {
@@ -94,7 +94,7 @@ class RollPolicy implements experimental.LoadBalancer {
       this.#refuse(terms.unavailable);
       return true;
     }
-    const told = 'value' in list ? (list.value as RollEndpoint[]) : (list as RollEndpoint[]);
+    const told = 'value' in list ? (list.value as ServiceEndpoint[]) : (list as ServiceEndpoint[]);
     const endpoints = new Map(told.map((endpoint) => [endpoint.instance.id, endpoint]));
     this.#told = { endpoints, options, note: note ?? '' };
     this.#picker ??= new RollPicker(this.#grpc, terms, {
@@ -142,7 +142,7 @@ class RollPolicy implements experimental.LoadBalancer {
   }
 
   /** With a subset its members, and those that would be if they could be connected to. */
-  #wanted(): readonly RollEndpoint[] {
+  #wanted(): readonly ServiceEndpoint[] {
     const { endpoints } = this.#told!;
     const { subset } = this.#picker!.terms.view;
     if (subset === undefined) return [...endpoints.values()];
@@ -183,7 +183,7 @@ class RollPolicy implements experimental.LoadBalancer {
     }
   }
 
-  #list(endpoint: RollEndpoint, options: ChannelOptions, note: string): void {
+  #list(endpoint: ServiceEndpoint, options: ChannelOptions, note: string): void {
     const { id } = endpoint.instance;
     const claim = claimOf(endpoint.instance);
     const known = this.#leaves.get(id);

@@ -44,7 +44,7 @@ interface NodeAgent {
 }
 
 /** An Agent over a service. Destroying it closes its sockets, not the view it was given. */
-export class RollAgent extends Agent implements NodeAgent {
+export class ServiceAgent extends Agent implements NodeAgent {
   /** Unset, as for no other Agent: then `http.request` and `https.request` both take it. */
   readonly protocol = undefined;
   readonly #discovery: api.Discovery;
@@ -138,8 +138,8 @@ export class RollAgent extends Agent implements NodeAgent {
  * http.get('http://orders/today', { agent: createAgent(roll.discover('orders')) });
  * ```
  */
-export function createAgent(discovery: api.Discovery, options: AgentOptions = {}): RollAgent {
-  return new RollAgent(discovery, options);
+export function createAgent(discovery: api.Discovery, options: AgentOptions = {}): ServiceAgent {
+  return new ServiceAgent(discovery, options);
 }
 
 function termsFor(instance: api.Instance): SocketTerms {

@@ -1,2 +1,2 @@
 /** The public surface of `rollcall/http/agent`: for `node:http` and `node:https`, without undici. */
-export { type AgentOptions, createAgent, type RollAgent } from './agent.js';
+export { type AgentOptions, createAgent, type ServiceAgent } from './agent.js';

@@ -181,12 +181,12 @@ class Telling {
     const { changed: revision, history } = set;
     const isFirst = this.#last === undefined;
     const marked = !isFirst || this.#seen !== undefined;
-    const otherHistory = isFirst && marked && this.#seen?.history !== history;
+    const epochChanged = isFirst && marked && this.#seen?.history !== history;
     const view = effectiveView(set, this.#filter, this.#view);
     this.#remember(set, view);
     yield `id: ${history}:${revision}\nevent: snapshot\ndata: {"instances":[`;
     yield* instancesTexts(view.instances);
-    yield `],"revision":${revision},"marked":${marked},"otherHistory":${otherHistory}}\n\n`;
+    yield `],"revision":${revision},"marked":${marked},"epochChanged":${epochChanged}}\n\n`;
   }
 
   *#changes(changes: readonly RollChange[], history: string): Generator<string | EncodedText> {

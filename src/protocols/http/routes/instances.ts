@@ -97,17 +97,20 @@ export async function keepInstance(c: Request, { kept }: Parts, query: Said): Pr
   const body = await jsonOf(c);
   const ttlMs = durationOf(query, 'ttl') ?? body.ttlMs ?? 0;
   const said = { ...body, ...c.req.param(), ttlMs };
-  const { instance, ...rest } = await kept.keep(fromJson('KeepRequest', said), callerOf(c));
-  return sendJson(c, toJson('KeepResponse', { ...rest, instance: instanceMessage(instance) }));
+  const { instance, ...rest } = await kept.keep(fromJson('RegisterTtlRequest', said), callerOf(c));
+  return sendJson(
+    c,
+    toJson('RegisterTtlResponse', { ...rest, instance: instanceMessage(instance) }),
+  );
 }
 
 /** Deregisters the caller's own instance, or with a reason any instance, as an operator. */
 export async function removeInstance(c: Request, parts: Parts, query: Said): Promise<Response> {
   const { reason, who = actorOf(c, parts), address = '', port = 0 } = query;
   if (reason === undefined) {
-    const target = fromJson('LeaveRequest', { ...c.req.param(), address, port });
+    const target = fromJson('DeregisterTtlRequest', { ...c.req.param(), address, port });
     const revision = await parts.kept.leave(target, callerOf(c));
-    return sendJson(c, toJson('LeaveResponse', { revision }));
+    return sendJson(c, toJson('DeregisterTtlResponse', { revision }));
   }
   if (address !== '' || port !== 0)
     throw invalid('reason deregisters any holder of the id: leave out address and port, or reason');

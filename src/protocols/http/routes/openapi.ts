@@ -37,7 +37,7 @@ const PROBLEM: JsonSchema = {
     status: { type: 'integer' },
     title: { type: 'string' },
     detail: { type: 'string', description: 'What is wrong.' },
-    remedy: { type: 'string', description: 'What to do about it.' },
+    hint: { type: 'string', description: 'What to do about it.' },
     code: { type: 'string', description: 'As in docs/reference/errors.md.' },
     reason: {
       type: 'string',

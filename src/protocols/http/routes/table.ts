@@ -124,13 +124,20 @@ const SERVICES: readonly Route[] = [
     summary: 'replaces the settings; with `revision` only if nobody has changed them since',
   },
   {
-    ...{ verb: 'PUT', path: '/services/{service}/instances/{id}', body: 'KeepRequest' },
-    ...{ response: 'KeepResponse', summary: 'registers a server; repeat it before its ttl ends' },
+    ...{ verb: 'PUT', path: '/services/{service}/instances/{id}', body: 'RegisterTtlRequest' },
+    ...{
+      response: 'RegisterTtlResponse',
+      summary: 'registers a server; repeat it before its ttl ends',
+    },
     parameters: { ttl: text('how long the instance stays without another request, such as 15s') },
     answer: keepInstance,
   },
   {
-    ...{ verb: 'DELETE', path: '/services/{service}/instances/{id}', response: 'LeaveResponse' },
+    ...{
+      verb: 'DELETE',
+      path: '/services/{service}/instances/{id}',
+      response: 'DeregisterTtlResponse',
+    },
     summary: 'deregisters your own server, or with ?reason= any server',
     parameters: {
       ...WHY,
@@ -151,9 +158,9 @@ const SERVICES: readonly Route[] = [
     },
   ),
   operation('DELETE /services/{service}/instances/{id}/override', 'undoes that', {
-    of: 'LiftOverride',
+    of: 'DeleteOverride',
     query: ['who', 'reason'],
-    runs: CATALOG.LiftOverride,
+    runs: CATALOG.DeleteOverride,
   }),
   operation('GET /overrides', 'instances that are drained, or refused', {
     of: 'Overrides',

@@ -228,7 +228,7 @@ function messageOf<Of extends keyof wire.Messages & string>(
   return decode(encode(message));
 }
 
-const BEFORE = '/api/v1/values';
+const BEFORE = '/api/v1/nodes';
 
 /** What stands behind `before` in the address: a path, whose names may be encoded but for the slashes between them. */
 export function pathOf(c: Request, before = BEFORE): string {

@@ -139,7 +139,7 @@ export async function clusterView(sight: Sight): Promise<Omit<ClusterView, 'fram
   );
   const tokens = picture && tokenWarning(picture.standing);
   return {
-    ...(tokens && { tokenWarning: asSentence(`${tokens.what}: ${tokens.remedy}`) }),
+    ...(tokens && { tokenWarning: asSentence(`${tokens.what}: ${tokens.hint}`) }),
     members: picture?.members.map((row) => rowOf(row, picture)) ?? [],
     survival: survivalIn(picture),
     sessions,

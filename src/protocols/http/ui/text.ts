@@ -155,7 +155,7 @@ export const valueText: Writer<ValuesView> = (view, at) => {
     value === undefined || path === '/' ? [] : aboutValue(path, value),
     past.length === 0
       ? []
-      : ['Before:', ...aligned(past.map((one) => pastCells(one, `${at}/api/v1/values${place}`)))],
+      : ['Before:', ...aligned(past.map((one) => pastCells(one, `${at}/api/v1/nodes${place}`)))],
     children.length === 0
       ? []
       : ['Below it:', ...children.map((child) => `${child.path}  ${describeSize(child.bytes)}`)],

@@ -1,7 +1,7 @@
 /** Nodes of the tree as values: what one holds, who wrote it, what stood there before, and where something is found. */
 import { isUtf8 } from 'node:buffer';
 import { SERVICES_ROOT } from '../../../codec/instance.js';
-import type { PastValue } from '../../../model/audit-records.js';
+import type { NodeVersion } from '../../../model/audit-records.js';
 import { invalid } from '../../../model/errors.js';
 import { PAGE_ROWS_MAX, PAGE_VALUE_BYTES_MAX, PAGE_WALK_MAX } from '../../../model/limits.js';
 import type { TreeNode } from '../../../model/node.js';
@@ -55,7 +55,7 @@ function textOf(node: TreeNode | undefined): string | undefined {
   return Buffer.from(node.data).toString('utf8');
 }
 
-function versionOf({ revision, version, time, who, why, data }: PastValue): ValueVersion {
+function versionOf({ revision, version, time, who, why, data }: NodeVersion): ValueVersion {
   return { revision, version, time, who, why, bytes: data.length };
 }
 

@@ -62,7 +62,7 @@ const CODES: Readonly<Record<ErrorCode, number | undefined>> = {
   WRONG_MEMBER: undefined,
   REMOVED: undefined,
   QUORUM_AT_RISK: undefined,
-  NEEDS_CONSENT: undefined,
+  CONFIRMATION_REQUIRED: undefined,
   NO_INSTANCE: undefined,
   DEREGISTERED: undefined,
   CORRUPT: undefined,

@@ -8,7 +8,7 @@ import { openView } from './view.mjs';
 export async function openDispatcher(config, told) {
   countAttempts(config.places, told.attempt);
   const discovery = await openView(config, { told });
-  const terms = { attemptsMax: ATTEMPTS_MAX, attemptTimeoutMs: ATTEMPT_MS };
+  const terms = { maxAttempts: ATTEMPTS_MAX, attemptTimeoutMs: ATTEMPT_MS };
   const dispatcher = createDispatcher(discovery, terms);
   return { ask: async () => placeOf(await request('http://lab.rollcall/', { dispatcher })) };
 }

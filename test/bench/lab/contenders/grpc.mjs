@@ -20,8 +20,8 @@ const METHOD = {
   },
 };
 
-export async function openRollGrpc({ endpoints, savedRolls, places }, told) {
-  installResolver(connect(endpoints, { savedRolls }));
+export async function openRollGrpc({ endpoints, cacheDir, places }, told) {
+  installResolver(connect(endpoints, { cacheDir }));
   const sent = sentTo(places, told);
   return opened('rollcall:///lab-grpc', { methodConfig: [METHOD] }, sent);
 }

@@ -1,9 +1,9 @@
 /** A view of the lab's service, and what it has to say for itself: its states, and whom it shut off. */
 import { connect } from '../../../../dist/client/index.js';
 
-export async function openView({ endpoints, savedRolls, balancing, living }, terms) {
+export async function openView({ endpoints, cacheDir, balancing, living }, terms) {
   const { balancer, told } = terms;
-  const roll = connect(endpoints, { savedRolls });
+  const roll = connect(endpoints, { cacheDir });
   const discovery = roll.discover('lab', { balancer, balancing });
   let state;
   discovery.subscribe((set) => {

@@ -249,7 +249,7 @@ describe('a dry run', () => {
     expect({ code, out }).toEqual({ code: 3, out: '' });
     expect(stable(err)).toMatchInlineSnapshot(`
       "error: only the local checks were made, which passed; the cluster has not answered: no member has answered in time at 127.0.0.1:1
-        remedy: see whether its members run, or name the client addresses (port 8655) of others with --endpoints or ROLLCALL_ENDPOINTS; \`rollcall dev\` starts a cluster to try things out"
+        hint: see whether its members run, or name the client addresses (port 8655) of others with --endpoints or ROLLCALL_ENDPOINTS; \`rollcall dev\` starts a cluster to try things out"
     `);
     expect((await processes.run(...line, '--port', '0')).code).toBe(2);
   });

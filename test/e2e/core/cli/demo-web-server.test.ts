@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { connect, type RollEvent } from '../../../../src/client/index.js';
+import { connect, type InstanceEvent } from '../../../../src/client/index.js';
 import { MAIN } from '../../../support/cluster.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 import { LinkProxy } from '../../../support/proxy.js';
@@ -32,7 +32,7 @@ test('a server stopped before it has heard that it joined drains and deregisters
   expect(server.exitCode).toBe(0);
 });
 
-function stepOf(event: RollEvent): string[] {
+function stepOf(event: InstanceEvent): string[] {
   if (event.type === 'change') return [event.instance.state];
   if (event.type === 'leave') return [event.reason];
   return event.type === 'join' ? ['join'] : [];

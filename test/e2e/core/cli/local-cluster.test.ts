@@ -156,7 +156,7 @@ test('dev grows from one member to three in the same folder, and says that it do
   expect(code).toBe(2);
   expect(stable(err)).toMatchInlineSnapshot(`
     "error: kept holds a cluster of 3 members
-      remedy: --members 3, or another folder with --data"
+      hint: --members 3, or another folder with --data"
   `);
 });
 
@@ -197,9 +197,9 @@ test('dev ends when a member cannot start, and passes on why', async () => {
   expect(code).toBe(1);
   expect(stable(err)).toMatchInlineSnapshot(`
     "error: <tmp>/data/r2 is not a folder
-      remedy: name a folder with --data that this user may write to
+      hint: name a folder with --data that this user may write to
     error: member r2 could not start
-      remedy: see above what it says"
+      hint: see above what it says"
   `);
 });
 

@@ -124,20 +124,20 @@ it('refuses what cannot be meant', async () => {
   };
   expect(await refused(`${path}:${path}`)).toMatchInlineSnapshot(`
     "error: <tmp>/wrong.in would be written over: it is a template, or made by another
-      remedy: give each template a file of its own"
+      hint: give each template a file of its own"
   `);
   expect(await refused(place, place)).toMatchInlineSnapshot(`
     "error: <tmp>/wrong would be written over: it is a template, or made by another
-      remedy: give each template a file of its own"
+      hint: give each template a file of its own"
   `);
   expect(await refused(`${place}:more`)).toMatchInlineSnapshot(`
     "error: "<tmp>/wrong.in:<tmp>/wrong:more" is not TEMPLATE or TEMPLATE:OUT
-      remedy: name one file or two"
+      hint: name one file or two"
   `);
   writeFileSync(path, '{{#service web}}\n{{adress}}\n{{/service web}}');
   expect(await refused(place)).toMatchInlineSnapshot(`
     "error: <tmp>/wrong.in: line 2: servers have no field "adress"; did you mean address?
-      remedy: see \`rollcall render --help\`"
+      hint: see \`rollcall render --help\`"
   `);
   const missing = await processes.run('render', '--once', at('nothing'));
   expect(missing).toMatchObject({ code: 1 });

@@ -124,7 +124,7 @@ describe('nodes', () => {
     expect((await holder.ended).code).toBe(7);
     expect(stable((await tree('get', '/e')).err)).toMatchInlineSnapshot(`
       "error: no node /e
-        remedy: see what is there with \`rollcall tree ls /\`"
+        hint: see what is there with \`rollcall tree ls /\`"
     `);
   });
 
@@ -175,7 +175,7 @@ describe('nodes', () => {
     expect(code).toBe(1);
     expect(stable(err)).toMatchInlineSnapshot(`
       "error: no node /jops/open: / has no 'jops'; did you mean /jobs?
-        remedy: see what is there with \`rollcall tree ls /\`"
+        hint: see what is there with \`rollcall tree ls /\`"
     `);
   });
 });

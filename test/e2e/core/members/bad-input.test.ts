@@ -150,7 +150,7 @@ test('requests that are too large, too deep, or of another type: refused, each b
     ['/rollcall.v1.Tree/Create', field(1, Buffer.from([0xc3, 0x28])), status.INVALID_ARGUMENT],
     ['/rollcall.v1.Catalog/Register', field(1, Buffer.from('../..')), status.INVALID_ARGUMENT],
     ['/rollcall.v1.Tree/NoSuchCall', Buffer.alloc(0), status.UNIMPLEMENTED],
-    ['/rollcall.peer.v1.Peer/Meet', Buffer.alloc(0), status.UNIMPLEMENTED],
+    ['/rollcall.peer.v1.Peer/Bootstrap', Buffer.alloc(0), status.UNIMPLEMENTED],
   ] as const;
   await withoutHarm('/typed', async () => {
     for (const [path, body, wanted] of refused) {
@@ -194,7 +194,7 @@ test('random and foreign messages on the peer port: no leader is moved by them',
         expect(await link.ended).toBeDefined();
         expect(link.kinds).not.toContain('hello');
       }
-      await call(one, '/rollcall.peer.v1.Peer/Meet', meeting);
+      await call(one, '/rollcall.peer.v1.Peer/Bootstrap', meeting);
       await call(one, '/rollcall.peer.v1.Peer/FetchCheckpoint', bytes(50));
       await call(one, '/rollcall.v1.Tree/Create', field(1, Buffer.from('/by-the-wrong-door')));
     }

@@ -64,7 +64,7 @@ test('C18: a second process on the data of a member is refused, by name of the f
   expect(code).not.toBe(0);
   expect(stable(exitMessage(err), { data: first.dataDir, pid: first.pid! })).toMatchInlineSnapshot(`
     "error: <data> is in use by process <pid>
-      remedy: stop it, or give this member a directory of its own with --data"
+      hint: stop it, or give this member a directory of its own with --data"
   `);
   expect(err).not.toMatch(/^\s+at /m);
   await cluster.untilReady('r1');
@@ -80,7 +80,7 @@ test('a member that is to end with its standard input, and has none, ends in ord
 });
 
 test.each(['--client-port', '--peer-port', '--http-port'])(
-  '%s in use: the message names it and a remedy',
+  '%s in use: the message names it and a hint',
   async (flag) => {
     const squatter = createServer().listen(0, '127.0.0.1');
     onTestFinished(() => void squatter.close());

@@ -80,7 +80,7 @@ test('who comes without TLS is told what is missing', async () => {
   expect(code).toBe(1);
   expect(stable(err)).toMatchInlineSnapshot(`
     "error: UNAUTHENTICATED: this member speaks TLS only: give the client the CA of the cluster, as in ROLLCALL_CA=ca.crt
-      remedy: name the file of the CA with --ca, or in ROLLCALL_CA"
+      hint: name the file of the CA with --ca, or in ROLLCALL_CA"
   `);
 });
 
@@ -91,6 +91,6 @@ test('who trusts another CA is told so', async () => {
   expect(code).toBe(3);
   expect(stable(err)).toMatchInlineSnapshot(`
     "error: UNAVAILABLE: no member answers: 127.0.0.1:<port>: the certificate of this member is signed by a CA that is not trusted here: name the file of that CA; where it is named, an intermediate certificate is missing at the member
-      remedy: name the CA of this cluster with --ca or ROLLCALL_CA, and look at what its files say with \`rollcall cert show\`"
+      hint: name the CA of this cluster with --ca or ROLLCALL_CA, and look at what its files say with \`rollcall cert show\`"
   `);
 });

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import type { Client, RollEvent } from '../../../../src/client/index.js';
+import type { Client, InstanceEvent } from '../../../../src/client/index.js';
 import { connect } from '../../../../src/client/index.js';
 import { TestCluster, type TestMember } from '../../../support/cluster.js';
 import { errorWith } from '../../../support/errors.js';
@@ -153,7 +153,7 @@ describe('a registered server', () => {
   test('is not picked while it drains, and says so on the roll', async () => {
     const roll = client();
     const service = fresh('web');
-    const events: RollEvent[] = [];
+    const events: InstanceEvent[] = [];
     const left = (async () => {
       for await (const event of roll.roll(service)) {
         events.push(event);

@@ -63,7 +63,7 @@ test('names one that hangs, which may be a member', async () => {
   expect(found?.why).toMatchInlineSnapshot(
     `"it accepts connections but does not answer: a member that hangs or is overloaded, or another program"`,
   );
-  expect((await nobodyAnswers([endpoint]))!.remedy).toBe(FIND_MEMBERS);
+  expect((await nobodyAnswers([endpoint]))!.hint).toBe(FIND_MEMBERS);
 });
 
 test('names a port for ZooKeeper, and says nothing of one where a member serves clients', async () => {
@@ -83,7 +83,7 @@ test('tells several addresses apart, and what to do', async () => {
   // The resolver's answer depends on the machine; either way it is not a refused connection.
   expect(lines[3]).toMatch(/^ {2}nobody\.invalid:1: .*host name/);
   expect(exit.code).toBe(3);
-  expect(exit.remedy).toMatchInlineSnapshot(
+  expect(exit.hint).toMatchInlineSnapshot(
     `"name the client addresses (port 8655) of the members with --endpoints or ROLLCALL_ENDPOINTS"`,
   );
 });

@@ -71,7 +71,7 @@ test('a port in use is named, with a base that is free', async () => {
   expect(redact((error as UsageError).message, { port })).toMatchInlineSnapshot(
     `"port <port> is in use"`,
   );
-  expect((error as UsageError).remedy).toMatch(/--base-port \d+$/);
+  expect((error as UsageError).hint).toMatch(/--base-port \d+$/);
 });
 
 test('a port for ZooKeeper’s clients that is in use is named, with others that are free', async () => {
@@ -82,7 +82,7 @@ test('a port for ZooKeeper’s clients that is in use is named, with others that
   expect(redact((error as UsageError).message, { port })).toMatchInlineSnapshot(
     `"port <port>, for ZooKeeper's clients, is in use"`,
   );
-  expect((error as UsageError).remedy).toMatch(/--zookeeper-port \d+$/);
+  expect((error as UsageError).hint).toMatch(/--zookeeper-port \d+$/);
 });
 
 test('doors for guests that nobody asked for open as far from their usual ports as the cluster, where those are free', async () => {

@@ -98,7 +98,7 @@ test('no other page and no other name gets through with that cookie', async () =
   const { origin, port } = new URL(door.address);
   const session = credentialsOf(await ask(door.address));
   const write = (headers: Readonly<Record<string, string>>) =>
-    ask(`${origin}/api/v1/values/x`, { ...session, ...headers }, 'PUT', 'new');
+    ask(`${origin}/api/v1/nodes/x`, { ...session, ...headers }, 'PUT', 'new');
   expect((await write({ origin: 'http://evil.example' })).status).toBe(403);
   expect((await write({ 'sec-fetch-site': 'same-site' })).status).toBe(403);
   expect((await ask(`${origin}/ui/`, { ...session, host: `evil.example:${port}` })).status).toBe(
@@ -124,7 +124,7 @@ test('a member that dies or hangs is left for the next one, and a change is made
   const session = credentialsOf(await ask(door.address));
   const first = JSON.parse((await ask(`${origin}/ui/views/now`, session)).said);
   expect([first.name, heard]).toEqual(['r2', 1]);
-  const write = await ask(`${origin}/api/v1/values/x`, { ...session, origin }, 'PUT', 'new');
+  const write = await ask(`${origin}/api/v1/nodes/x`, { ...session, origin }, 'PUT', 'new');
   expect([JSON.parse(write.said).name, heard]).toEqual(['r2', 1]);
 });
 
@@ -148,9 +148,9 @@ test('the cookie alone, which other ports receive too, gets only the files of th
   const statusOf = async (path: string, method = 'GET') =>
     (await ask(`${origin}${path}`, { cookie }, method)).status;
   for (const path of ['/ui/', '/ui/assets/page-AB12.js']) expect(await statusOf(path)).toBe(200);
-  for (const path of ['/ui/views/now', '/api/v1/values/x', '/api/v1/values/x/ui/', '/now'])
+  for (const path of ['/ui/views/now', '/api/v1/nodes/x', '/api/v1/nodes/x/ui/', '/now'])
     expect([path, await statusOf(path)]).toEqual([path, 403]);
-  expect(await statusOf('/api/v1/values/x', 'PUT')).toBe(403);
+  expect(await statusOf('/api/v1/nodes/x', 'PUT')).toBe(403);
   expect((await ask(door.address, { cookie })).said).not.toContain(key);
 });
 

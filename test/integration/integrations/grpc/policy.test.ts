@@ -217,7 +217,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
 
   test('calls under way are counted, and refused when there are too many', async () => {
     const server = await serve('a');
-    const caller = await call(1, { balancing: { limits: { requestsMax: 2 } } });
+    const caller = await call(1, { balancing: { limits: { maxRequests: 2 } } });
     server.hold();
     const held = [caller.who(), caller.who()];
     await until(() => server.held === 2, 'both are under way');

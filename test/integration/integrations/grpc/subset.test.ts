@@ -151,7 +151,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
 
   test('calls beyond the limit are refused, not sent uncounted', async () => {
     const { own, caller } = await call(1, 'one', {
-      balancing: { subset: 1, limits: { requestsMax: 2 } },
+      balancing: { subset: 1, limits: { maxRequests: 2 } },
     });
     const { server } = serverOf(own()[0]!);
     server.hold();

@@ -4,14 +4,14 @@ import { get, type IncomingMessage, type RequestOptions, request } from 'node:ht
 import { get as getSecurely } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { AgentOptions, RollAgent } from '../../../../src/integrations/http/agent/index.js';
+import type { AgentOptions, ServiceAgent } from '../../../../src/integrations/http/agent/index.js';
 import { createAgent } from '../../../../src/integrations/http/agent/index.js';
 import { until } from '../../../support/drill.js';
 import { listenTo, World } from '../../../support/integrations/http/support.js';
 import { collectUncaught } from '../../../support/uncaught.js';
 
 let world: World;
-const agents: RollAgent[] = [];
+const agents: ServiceAgent[] = [];
 
 beforeEach(async () => {
   world = await World.start();
@@ -22,18 +22,18 @@ afterEach(async () => {
   await world[Symbol.asyncDispose]();
 });
 
-function agentOf(options: AgentOptions = {}): RollAgent {
+function agentOf(options: AgentOptions = {}): ServiceAgent {
   const agent = createAgent(world.discovery, options);
   agents.push(agent);
   return agent;
 }
 
-async function ask(agent: RollAgent, options: RequestOptions = {}): Promise<string> {
+async function ask(agent: ServiceAgent, options: RequestOptions = {}): Promise<string> {
   const [response] = await once(get('http://web/', { agent, ...options }), 'response');
   return text(response as IncomingMessage);
 }
 
-async function spread(agent: RollAgent, times: number): Promise<Record<string, number>> {
+async function spread(agent: ServiceAgent, times: number): Promise<Record<string, number>> {
   const counts: Record<string, number> = {};
   for (let i = 0; i < times; i++) {
     const name = await ask(agent);

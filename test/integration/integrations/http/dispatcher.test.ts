@@ -7,7 +7,7 @@ import type { Discovery } from '../../../../src/client/index.js';
 import {
   createDispatcher,
   type DispatcherOptions,
-  type RollDispatcher,
+  type ServiceDispatcher,
 } from '../../../../src/integrations/http/index.js';
 import { DISPATCHER_SERVICES_MAX } from '../../../../src/model/client-limits.js';
 import { until } from '../../../support/drill.js';
@@ -22,7 +22,7 @@ import {
 
 let world: World;
 let discovery: Discovery;
-const dispatchers: RollDispatcher[] = [];
+const dispatchers: ServiceDispatcher[] = [];
 
 beforeEach(async () => {
   world = await World.start();

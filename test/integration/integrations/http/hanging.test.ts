@@ -4,13 +4,13 @@ import type { Client, Discovery } from '../../../../src/client/index.js';
 import {
   createDispatcher,
   type DispatcherOptions,
-  type RollDispatcher,
+  type ServiceDispatcher,
 } from '../../../../src/integrations/http/index.js';
 import { ask, listenTo, spread, World } from '../../../support/integrations/http/support.js';
 
 let world: World;
 let discovery: Discovery;
-const dispatchers: RollDispatcher[] = [];
+const dispatchers: ServiceDispatcher[] = [];
 
 beforeEach(async () => {
   world = await World.start();
@@ -67,7 +67,7 @@ test('a caller whose time is up blames the instance, which is left after five of
 test('what is sent again is taken from the budget of the view', async () => {
   for (const name of ['a', 'b', 'c'])
     await world.serve(name, { answer: ({ socket }) => socket.destroy() });
-  const balancing = { retry: { budgetPercent: 0, retriesMin: 1 } };
+  const balancing = { retry: { budgetPercent: 0, minRetries: 1 } };
   const view = await world.client.discover('web', { balancing }).ready({ min: 3 });
   const attempts: number[] = [];
   view.watchCalls(({ result, attempt }) => result === 'error' && attempts.push(attempt));

@@ -22,8 +22,8 @@ beforeEach(async () => {
   harness = await Harness.start();
   await eventually(() => harness.member.service.clusterVersion >= 7);
   await harness.call(services.Tree.Create, { path: '/config' });
-  const token = (name: string, role: string, endsAt = 0) =>
-    setRule({ kind: 'token', name, roles: [role], hash, endsAt });
+  const token = (name: string, role: string, expiresAt = 0) =>
+    setRule({ kind: 'token', name, roles: [role], hash, expiresAt });
   await token('root', 'admin');
   await token('shop', 'caller');
   await token('old', 'admin', NOW - 1_000);
@@ -33,7 +33,7 @@ beforeEach(async () => {
 afterEach(() => harness.stop());
 
 const setRule = (rule: object, headers = {}) =>
-  harness.call(services.Access.SetRule, { rule, acceptStrangersAsMembers: true }, headers);
+  harness.call(services.Access.SetRule, { rule, allowUnauthenticatedPeers: true }, headers);
 const bearing = (token: string) => ({ authorization: `Bearer ${token}` });
 
 test('whoever shows a token may do what its roles allow, at once', async () => {
@@ -60,7 +60,7 @@ test('a stranger learns nothing: not the members, and not whether a node is ther
   await eventually(() => backup.failure !== undefined);
   expect(backup.failure).toMatchObject(refused);
   const metrics = await harness.member.metrics.registry.metrics();
-  expect(metrics).toMatch(/^rollcall_access_lacks_total\{result="refused"\} [1-9]/m);
+  expect(metrics).toMatch(/^rollcall_access_denials_total\{result="refused"\} [1-9]/m);
 });
 
 test.each([
@@ -88,8 +88,8 @@ test('whoever may read the data directory is admin, on that machine, until the m
 });
 
 test('a stream ends when its token is revoked, or has ended', async () => {
-  const endsAt = Date.now() + 1_500;
-  const rule = { kind: 'token', name: 'brief', roles: ['caller'], hash, endsAt };
+  const expiresAt = Date.now() + 1_500;
+  const rule = { kind: 'token', name: 'brief', roles: ['caller'], hash, expiresAt };
   await setRule(rule, bearing(ADMIN));
   const subscribe = (token: string) =>
     harness.follow(services.Catalog.Subscribe, { service: 'web' }, bearing(token));
@@ -104,8 +104,8 @@ test('a stream ends when its token is revoked, or has ended', async () => {
 });
 
 test('a session keeps its whole timeout when the token of its stream ends: its client has not left', async () => {
-  const endsAt = Date.now() + 1_000;
-  const rule = { kind: 'token', name: 'brief', roles: ['service'], hash, endsAt };
+  const expiresAt = Date.now() + 1_000;
+  const rule = { kind: 'token', name: 'brief', roles: ['service'], hash, expiresAt };
   await setRule(rule, bearing(ADMIN));
   const talk = harness.stream(harness.client, bearing(tokenText('brief', SECRET)));
   const open = { secret: Buffer.alloc(16, 1), timeoutMs: 10_000, graceMs: 250 };

@@ -1,4 +1,4 @@
-/** `Catalog.Keep` in real time: TTL expiry, refreshes without writes, and the loss of a member. */
+/** `Catalog.RegisterTtl` in real time: TTL expiry, refreshes without writes, and the loss of a member. */
 import { Client, credentials } from '@grpc/grpc-js';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { services } from '../../../../src/rpc/definitions.js';
@@ -17,11 +17,11 @@ const { cluster, callers, call, departureOf } = useKeepCluster();
 describe('a registration that is said again', () => {
   test('stays for longer than its ttl through whichever member, and leaves when nobody says it any more', async () => {
     const said = { ...WEB, service: 'lasting' };
-    const { instance, againMs } = await call(Catalog.Keep, said);
-    expect(againMs).toBe(Math.floor(TTL_MS / 3));
+    const { instance, renewAfterMs } = await call(Catalog.RegisterTtl, said);
+    expect(renewAfterMs).toBe(Math.floor(TTL_MS / 3));
     for (let i = 0; i < 2 * callers.length; i++) {
-      await new Promise((resolve) => setTimeout(resolve, againMs));
-      const again = await call(Catalog.Keep, said);
+      await new Promise((resolve) => setTimeout(resolve, renewAfterMs));
+      const again = await call(Catalog.RegisterTtl, said);
       expect(again.instance).toEqual(instance);
     }
     expect((await call(Catalog.Departures, { service: 'lasting' })).departures).toEqual([]);
@@ -30,9 +30,9 @@ describe('a registration that is said again', () => {
 
   test('writes nothing while nothing differs', async () => {
     const said = { ...LASTING, service: 'quiet' };
-    const { instance } = await call(Catalog.Keep, said);
+    const { instance } = await call(Catalog.RegisterTtl, said);
     // Every member has heard of it.
-    for (const _ of callers) await call(Catalog.Keep, said);
+    for (const _ of callers) await call(Catalog.RegisterTtl, said);
     const leader = await cluster().leader();
     const at = cluster().members.findIndex(({ name }) => name === leader);
     const log = async () => (await callOn(callers[at]!, Cluster.Status, {})).appliedIndex;
@@ -43,7 +43,7 @@ describe('a registration that is said again', () => {
     };
     const again = await entriesOf(async () => {
       for (let i = 0; i < 30; i++)
-        expect((await call(Catalog.Keep, said)).instance).toEqual(instance);
+        expect((await call(Catalog.RegisterTtl, said)).instance).toEqual(instance);
     });
     // The leader's own marks may fall into it.
     expect(again).toBeLessThanOrEqual(2);
@@ -51,8 +51,8 @@ describe('a registration that is said again', () => {
 
   test('gets the ttl that it asks for now', async () => {
     const said = { ...LASTING, service: 'patient' };
-    await call(Catalog.Keep, said);
-    await call(Catalog.Keep, { ...said, ttlMs: TTL_MS });
+    await call(Catalog.RegisterTtl, said);
+    await call(Catalog.RegisterTtl, { ...said, ttlMs: TTL_MS });
     expect(await departureOf('patient')).toMatchObject({ reason: 'expired' });
   });
 });
@@ -67,11 +67,11 @@ test('a registration outlives the member that took it', async () => {
     for (const { client } of clients) client.close();
   });
   const [first, second, third] = clients as [(typeof clients)[0], ...typeof clients];
-  const { instance } = await callOn(first.client, Catalog.Keep, WEB);
+  const { instance } = await callOn(first.client, Catalog.RegisterTtl, WEB);
   await own.kill(first.name);
   await own.leader();
   for (const { client } of [second!, third!, second!, third!]) {
     await new Promise((resolve) => setTimeout(resolve, TTL_MS / 2));
-    expect((await callOn(client, Catalog.Keep, WEB)).instance).toEqual(instance);
+    expect((await callOn(client, Catalog.RegisterTtl, WEB)).instance).toEqual(instance);
   }
 });

@@ -13,7 +13,7 @@ it('a leaving member sends its streams elsewhere, ends nobody’s session, and i
   talk.send({ operations: [{ id: 1, open }] });
   const { session } = (await talk.response(1)).open!;
   const watch = harness.follow(services.Tree.Watch, { path: '/' });
-  const hold = harness.follow(services.Catalog.Hold, { service: 'l', port: 1 });
+  const hold = harness.follow(services.Catalog.RegisterStream, { service: 'l', port: 1 });
   await hold.next();
   const startedAt = performance.now();
   const stopped = harness.stop();

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
-import { HoldState } from '../../../../src/gen/index.js';
+import { RegistrationStatus } from '../../../../src/gen/index.js';
 import { codec, ERROR_TRAILER, services } from '../../../../src/rpc/definitions.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
 import { until } from '../../../support/drill.js';
@@ -14,7 +14,7 @@ async function setUp(members: 1 | 3) {
   const caller = new Client(cluster.endpoints[0]!, credentials.createInsecure());
   onTestFinished(() => caller.close());
   const hold = (id: string, port: number, graceMs = 2_000, sessionTimeoutMs = 60_000) => {
-    const { path, requestSerialize, responseDeserialize } = services.Catalog.Hold;
+    const { path, requestSerialize, responseDeserialize } = services.Catalog.RegisterStream;
     const place = { service: 'held', id, port, address: '10.0.0.1' };
     const terms = { ...place, label: 'holder', sessionTimeoutMs, graceMs };
     const call = caller.makeServerStreamRequest(path, requestSerialize, responseDeserialize, terms);
@@ -81,7 +81,7 @@ test('whoever may only register holds his place, and hears who takes it', async 
   const metadata = new Metadata();
   metadata.set('authorization', `Bearer ${token}`);
   const hold = (place: object) => {
-    const { path, requestSerialize, responseDeserialize } = services.Catalog.Hold;
+    const { path, requestSerialize, responseDeserialize } = services.Catalog.RegisterStream;
     const terms = { service: 'web-pay', address: '10.0.0.1', sessionTimeoutMs: 60_000, ...place };
     const call = caller.makeServerStreamRequest(
       ...([path, requestSerialize, responseDeserialize, terms, metadata] as const),
@@ -97,7 +97,7 @@ test('whoever may only register holds his place, and hears who takes it', async 
   await until(() => first.said.length > 1, 'it hears that it is to drain');
   const second = hold({ id: 'a', port: 2, takeover: true });
   await until(
-    () => first.said.at(-1)!.hold === HoldState.REPLACED,
+    () => first.said.at(-1)!.hold === RegistrationStatus.REPLACED,
     'it hears that it was replaced',
   );
   expect(first.said.at(-1)).toMatchObject({ instance: { address: '10.0.0.1', port: 2 } });

@@ -83,7 +83,7 @@ it('a client that ends its streams without an error begins the grace of each of 
   session.on('error', () => {});
   for (const id of ['a', 'b', 'c']) {
     const call = session.request({
-      ':path': '/rollcall.v1.Catalog/Hold',
+      ':path': '/rollcall.v1.Catalog/RegisterStream',
       ':method': 'POST',
       'content-type': 'application/grpc+proto',
       te: 'trailers',
@@ -91,7 +91,7 @@ it('a client that ends its streams without an error begins the grace of each of 
     call.on('error', () => {});
     call.resume();
     const terms = { service: 'g', id, port: 1, sessionTimeoutMs: 60_000, graceMs: 250 };
-    const body = codec('HoldRequest').encode(terms);
+    const body = codec('RegisterStreamRequest').encode(terms);
     const head = Buffer.alloc(5);
     head.writeUInt32BE(body.length, 1);
     call.end(Buffer.concat([head, body]));

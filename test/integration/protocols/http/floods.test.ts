@@ -127,7 +127,7 @@ test('values that many send and never finish take no more than their room', asyn
   const slow = Array.from({ length: 2 * (HTTP_BODIES_BYTES_MAX / size) }, async () => {
     const socket = open().setEncoding('utf8');
     socket.write(
-      `PUT /api/v1/values/slow HTTP/1.1\r\nhost: ${host}\r\ncontent-length: ${size}\r\n\r\n`,
+      `PUT /api/v1/nodes/slow HTTP/1.1\r\nhost: ${host}\r\ncontent-length: ${size}\r\n\r\n`,
     );
     socket.write('x'.repeat(size - 1));
     const [text] = await once(socket, 'data');

@@ -19,7 +19,7 @@ test('readers that never read hold nobody up, and are let go when they leave', a
   const sockets = Array.from({ length: 20 }, () => connectTcp(port, '127.0.0.1'));
   for (const socket of sockets) {
     socket.pause();
-    socket.write('GET /api/v1/values/busy?watch=true HTTP/1.1\r\nhost: localhost\r\n\r\n');
+    socket.write('GET /api/v1/nodes/busy?watch=true HTTP/1.1\r\nhost: localhost\r\n\r\n');
   }
   const events = await http.follow('/values/busy');
   onTestFinished(() => events.close());

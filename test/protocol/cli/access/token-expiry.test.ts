@@ -40,8 +40,8 @@ interface Token {
 /** Writes the rule itself, so that a token can be of any age. */
 async function addToken(name: string, { role = 'service:web', ttlMs, leftMs, namespace }: Token) {
   const hash = createHash('sha256').update(SECRET).digest('hex');
-  const endsAt = leftMs === undefined ? 0 : Math.floor(http.harness.time.wallMs()) + leftMs;
-  const rule = { kind: 'token', name, roles: [role], hash, endsAt, ttlMs };
+  const expiresAt = leftMs === undefined ? 0 : Math.floor(http.harness.time.wallMs()) + leftMs;
+  const rule = { kind: 'token', name, roles: [role], hash, expiresAt, ttlMs };
   const headers = { ...bearer('admin'), 'rollcall-namespace': namespace ?? '' };
   await http.harness.call(services.Access.SetRule, { rule }, name === 'admin' ? {} : headers);
 }
@@ -57,7 +57,7 @@ beforeEach(async () => {
   http = await HttpHarness.start();
   await addToken('admin', { role: 'admin' });
   admin = clientOf('admin');
-  await admin.admin.access.setMode('enforce', { acceptStrangersAsMembers: true });
+  await admin.admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
 });
 
 afterEach(async () => {
@@ -117,7 +117,7 @@ test('status, doctor, the web UI and the metric warn 40 s before an expiry', asy
 
   const facts = { status: await admin.status(), members: [], unhealthy: [], now: Date.now() };
   expect(findAll(facts).filter(({ check }) => check === 'access')).toMatchObject([
-    { level: 'warning', what: mentioning('fleet'), remedy: mentioning('--replace') },
+    { level: 'warning', what: mentioning('fleet'), hint: mentioning('--replace') },
   ]);
 
   expect(JSON.parse(await fetchText('/ui/views/cluster', 'admin')).tokenWarning).toEqual(advice);

@@ -44,7 +44,7 @@ test('a token that is in use is replaced only when that was asked for, and the a
   await createToken(client, WEB);
   await expect(createToken(client, WEB)).rejects.toMatchObject({
     message: mentioning('web'),
-    remedy: expect.stringContaining('--replace'),
+    hint: expect.stringContaining('--replace'),
   });
   await createToken(client, { ...WEB, replace: true });
   await createToken(client, { ...WEB, leaked: true, reason: 'it leaked' });
@@ -88,9 +88,9 @@ async function ruleOf(token: string) {
 test('a token without --ttl does not expire, before or after a rotation', async () => {
   listen();
   await createToken(client, { name: 'plain', role: ['caller'] });
-  expect(await ruleOf('plain')).toMatchObject({ endsAt: 0 });
+  expect(await ruleOf('plain')).toMatchObject({ expiresAt: 0 });
   await createToken(client, { name: 'plain', replace: true });
-  expect(await ruleOf('plain')).toMatchObject({ endsAt: 0, roles: ['caller'] });
+  expect(await ruleOf('plain')).toMatchObject({ expiresAt: 0, roles: ['caller'] });
 });
 
 test('a rotation keeps the roles and the TTL, unless the command names others', async () => {
@@ -100,9 +100,9 @@ test('a rotation keeps the roles and the TTL, unless the command names others', 
   const rotatedAt = Date.now();
   await createToken(client, { name: 'job', leaked: true });
   expect(await ruleOf('job')).toMatchObject({ roles: ['service:job', 'caller'], ttlMs });
-  expect((await ruleOf('job'))!.endsAt).toBeGreaterThanOrEqual(rotatedAt + ttlMs);
+  expect((await ruleOf('job'))!.expiresAt).toBeGreaterThanOrEqual(rotatedAt + ttlMs);
   await createToken(client, { name: 'job', replace: true, role: ['caller'], ttl: 'forever' });
-  expect(await ruleOf('job')).toMatchObject({ roles: ['caller'], ttlMs: 0, endsAt: 0 });
+  expect(await ruleOf('job')).toMatchObject({ roles: ['caller'], ttlMs: 0, expiresAt: 0 });
 });
 
 test('a new token without --service or --role is a usage error', async () => {
@@ -131,10 +131,10 @@ test('the list shows the grants of a service role while a token has it', async (
 });
 
 test('a token that has ended may be made anew', () => {
-  const rule = { kind: 'token', name: 'web', endsAt: 1_000 } as const;
+  const rule = { kind: 'token', name: 'web', expiresAt: 1_000 } as const;
   expect(hasToken([rule], 'web', 999)).toBe(true);
   expect(hasToken([rule], 'web', 1_000)).toBe(false);
-  expect(hasToken([{ ...rule, endsAt: 0 }], 'web', 1_000)).toBe(true);
+  expect(hasToken([{ ...rule, expiresAt: 0 }], 'web', 1_000)).toBe(true);
   expect(hasToken([{ ...rule, name: 'shop' }], 'web', 999)).toBe(false);
 });
 
@@ -162,12 +162,12 @@ test('a role that is none brings the one that was meant', async () => {
 
 test('granting a role to an unknown token suggests creating the token', async () => {
   const granted = grant(client, { who: 'token:nobody', roles: ['caller'], reason: undefined });
-  await expect(granted).rejects.toMatchObject({ code: 2, remedy: CAUSES.unknownToken.remedy });
+  await expect(granted).rejects.toMatchObject({ code: 2, hint: CAUSES.unknownToken.hint });
 });
 
 test('revoking an unknown token suggests listing the rules', async () => {
   await expect(revokeToken(client, 'nobody', {})).rejects.toMatchObject({
     code: 1,
-    remedy: CAUSES.unknownRule.remedy,
+    hint: CAUSES.unknownRule.hint,
   });
 });

@@ -19,7 +19,7 @@ afterAll(() => harness.stop());
 test('an admin reads which one was meant', async () => {
   expect(await noSuchNamespace([harness.address], 'stagin')).toMatchObject({
     message: mentioning('"stagin"', 'staging'),
-    remedy: expect.stringContaining('rollcall namespace list'),
+    hint: expect.stringContaining('rollcall namespace list'),
   });
   expect(await noSuchNamespace([harness.address], 'staging')).toBeUndefined();
 });
@@ -29,6 +29,6 @@ test('a stranger learns nothing', async () => {
     token: (await harness.file('owner.token')).trim(),
   });
   await admin.admin.access.setRoles('cert:ann', ['admin']);
-  await admin.admin.access.setMode('enforce', { acceptStrangersAsMembers: true });
+  await admin.admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
   expect(await noSuchNamespace([harness.address], 'stagin')).toBeUndefined();
 });

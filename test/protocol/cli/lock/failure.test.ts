@@ -48,23 +48,18 @@ it('who lacks a grant is told those of the lock, not of a node that has another 
   const { access } = cluster.connect().admin;
   const admin = cluster.connect({ token: await access.createToken('ann', { roles: ['admin'] }) });
   const web = cluster.connect({ token: await access.createToken('web', { roles: ['caller'] }) });
-  await admin.admin.access.setMode('enforce', { acceptStrangersAsMembers: true });
+  await admin.admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
   expect(await denial(web, PATH)).toEqual({
     exitCode: 125,
     message: mentioning('token:web', PATH),
-    remedy: mentioning(
-      'rollcall access role locker "read /locks" "write /locks"',
-      'grant token:web',
-    ),
+    hint: mentioning('rollcall access role locker "read /locks" "write /locks"', 'grant token:web'),
   });
   expect((await denial(web, PATH)).message).not.toContain('lock-');
-  expect((await denial(web, '/own/place')).remedy).toContain(
-    '"read /own/place" "write /own/place"',
-  );
+  expect((await denial(web, '/own/place')).hint).toContain('"read /own/place" "write /own/place"');
   expect(await denial(cluster.connect(), PATH)).toEqual({
     exitCode: 125,
     message: mentioning('ip:127.0.0.1', PATH),
-    remedy: CAUSES.showedNothing.remedy,
+    hint: CAUSES.showedNothing.hint,
   });
 });
 
@@ -75,7 +70,7 @@ it('a lock denied by an access list keeps the original error and suggests no rol
   expect(await denial(client, '/private')).toEqual({
     exitCode: 125,
     message: mentioning('DENIED', '/private'),
-    remedy: expect.not.stringContaining('locker'),
+    hint: expect.not.stringContaining('locker'),
   });
 });
 
@@ -88,14 +83,14 @@ it('who names another limit than the others is not sent to the help: it says its
     .lock(PATH)
     .acquire()
     .catch((error) => error);
-  expect(failure(refused)).toMatchObject({ exitCode: 2, remedy: '' });
+  expect(failure(refused)).toMatchObject({ exitCode: 2, hint: '' });
   expect(refused).toMatchObject({ code: 'INVALID_ARGUMENT', reason: 'LIMIT_MISMATCH' });
   expect(failure(refused).message).toBe(refused.message);
   const invalid = await client
     .lock(PATH)
     .acquire({ timeoutMs: -1 })
     .catch((error) => error);
-  expect(failure(invalid)).toMatchObject({ exitCode: 2, remedy: mentioning('--help') });
+  expect(failure(invalid)).toMatchObject({ exitCode: 2, hint: mentioning('--help') });
 });
 
 it('-n 3, which means a limit elsewhere, is refused with what to write', () => {

@@ -29,9 +29,9 @@ beforeAll(async () => {
   await set({ kind: 'token', name: 'root', roles: ['admin'], hash });
   await set({ kind: 'role', name: 'looker', grants: ['read *'] });
   await set({ kind: 'token', name: 'ann', roles: ['looker'], hash });
-  await set({ kind: 'token', name: 'old', roles: ['looker'], hash, endsAt: Date.now() - 1_000 });
+  await set({ kind: 'token', name: 'old', roles: ['looker'], hash, expiresAt: Date.now() - 1_000 });
   const rule = { kind: 'mode', mode: 'enforce' };
-  const asked = { rule, acceptStrangersAsMembers: true, acceptLosses: true };
+  const asked = { rule, allowUnauthenticatedPeers: true, allowDeregistrations: true };
   await harness.call(services.Access.SetRule, asked, {
     authorization: `Bearer ${tokenText('root', SECRET)}`,
   });
@@ -130,7 +130,7 @@ test("another page's question is not asked in his name", async () => {
     ['PUT', { origin: 'http://evil.example' }],
   ];
   for (const [method, headers] of strangers) {
-    const path = method === 'GET' ? '/ui/views/now' : '/api/v1/values/x';
+    const path = method === 'GET' ? '/ui/views/now' : '/api/v1/nodes/x';
     const { status, body } = await ask(method, path, { ...headers, ...session });
     expect([method, headers, status, body.code]).toEqual([method, headers, 401, 'UNAUTHENTICATED']);
   }
@@ -189,8 +189,8 @@ const ENDINGS: Readonly<Record<string, (name: string, session: Headers) => Promi
 };
 
 test.each(Object.keys(ENDINGS))('%s ends a session and its open streams', async (name) => {
-  const endsAt = name === 'expiry' ? Math.round(harness.time.wallMs()) + LIFETIME_MS : 0;
-  await setToken(name, { endsAt });
+  const expiresAt = name === 'expiry' ? Math.round(harness.time.wallMs()) + LIFETIME_MS : 0;
+  await setToken(name, { expiresAt });
   const session = credentialsOf(await signIn(tokenText(name, SECRET)));
   const headers = { ...session, accept: 'text/event-stream' };
   const response = await fetch(`http://${address}/ui/views/now`, { headers });

@@ -33,8 +33,8 @@ test('a proxy may show the page at any place, whether it takes that off or not',
   const behind = await fetch(`${base}/tools/rollcall/ui/views/now`);
   expect(behind.status).toBe(200);
   expect(withoutPrefix('/a/b/ui')).toBe('/ui');
-  expect(withoutPrefix('/a/b/api/v1/values/x/ui/y?z=/ui/')).toBe('/api/v1/values/x/ui/y?z=/ui/');
-  expect(withoutPrefix('/api/v1/values/x/ui/y')).toBe('/api/v1/values/x/ui/y');
+  expect(withoutPrefix('/a/b/api/v1/nodes/x/ui/y?z=/ui/')).toBe('/api/v1/nodes/x/ui/y?z=/ui/');
+  expect(withoutPrefix('/api/v1/nodes/x/ui/y')).toBe('/api/v1/nodes/x/ui/y');
   expect(withoutPrefix('/metrics')).toBe('/metrics');
   expect(withoutPrefix('/now/values/x/ui/y')).toBe('/now/values/x/ui/y');
   expect(withoutPrefix('/now/ui/views/now')).toBe('/ui/views/now');

@@ -1,7 +1,7 @@
 /** What a balancing policy of the application's own sees of the roll, in both generations of grpc-js. */
 import type { experimental } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { installResolver, type RollEndpoint } from '../../../../src/integrations/grpc/index.js';
+import { installResolver, type ServiceEndpoint } from '../../../../src/integrations/grpc/index.js';
 import {
   createCaller,
   GENERATIONS,
@@ -15,7 +15,7 @@ import { startTestCluster, type TestCluster } from '../../../support/test-cluste
 const POLICY = 'looks_at_endpoints';
 
 /** Round robin that shows what it was given. */
-function registerPolicy(grpc: GrpcJs, show: (endpoints: readonly RollEndpoint[]) => void): void {
+function registerPolicy(grpc: GrpcJs, show: (endpoints: readonly ServiceEndpoint[]) => void): void {
   class Config implements experimental.TypedLoadBalancingConfig {
     getLoadBalancerName = () => POLICY;
     toJsonObject = () => ({ [POLICY]: {} });
@@ -27,7 +27,7 @@ function registerPolicy(grpc: GrpcJs, show: (endpoints: readonly RollEndpoint[])
     ) {
       const [given, , ...rest] = args;
       const list = 'ok' in given ? (given.ok ? given.value : []) : given;
-      show(list as unknown as readonly RollEndpoint[]);
+      show(list as unknown as readonly ServiceEndpoint[]);
       const config = grpc.experimental.parseLoadBalancingConfig({ round_robin: {} });
       return super.updateAddressList(given, config, ...rest);
     }
@@ -54,7 +54,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     const target = { address: '127.0.0.1', port: server.port, weight: 300, zone: 'east' };
     await client.register('web', target, { id: 'a' });
     await client.register('web', { ...target, weight: 100, zone: 'west' }, { id: 'b' });
-    const seen: (readonly RollEndpoint[])[] = [];
+    const seen: (readonly ServiceEndpoint[])[] = [];
     registerPolicy(grpc, (endpoints) => seen.push(endpoints));
     installResolver(client, { grpc });
     const config = JSON.stringify({ loadBalancingConfig: [{ [POLICY]: {} }] });

@@ -85,7 +85,7 @@ test('requests are counted by result, and retries among them', async () => {
 
 test('who finds nobody is counted by the reason', async () => {
   const registry = new Registry();
-  const discovery = await view(['a'], { balancing: { limits: { requestsMax: 1 } } });
+  const discovery = await view(['a'], { balancing: { limits: { maxRequests: 1 } } });
   using _ = instrument(discovery, { registry });
   expect(() => discovery.acquire({ exclude: ['a'] })).toThrow();
   using _held = discovery.acquire();
@@ -127,7 +127,7 @@ test('latencies are spread over buckets, each with those below; a cancelled one 
 
 test('ejections, breakers and panic show as they are, and as events', async () => {
   const registry = new Registry();
-  const balancing = { ejection: { consecutiveErrors: 2 }, breaker: { callsMin: 4 } };
+  const balancing = { ejection: { consecutiveErrors: 2 }, breaker: { minCalls: 4 } };
   const discovery = await view(['a', 'b', 'c', 'd', 'e'], { balancing });
   using _ = instrument(discovery, { registry });
   const only = (id: string) => ['a', 'b', 'c', 'd', 'e'].filter((each) => each !== id);

@@ -68,7 +68,7 @@ describe('a JWT names its bearer', () => {
     const token = await issuer.sign({ sub, exp, aud: ['other', AUDIENCE] });
     expect(await bearers.identify(token)).toEqual({
       identity: `jwt:corp:${sub}`,
-      endsAt: exp * SECOND + 30 * SECOND,
+      expiresAt: exp * SECOND + 30 * SECOND,
     });
   });
 

@@ -4,7 +4,7 @@ import type { Tree } from '../../../../src/state/state-machine.js';
 import type { Problem } from '../../parts.js';
 
 type RaftMarks = Pick<Raft, 'term' | 'commitIndex' | 'trimmedIndex'>;
-type TreeMarks = Pick<Tree, 'revision' | 'historyFloor'>;
+type TreeMarks = Pick<Tree, 'revision' | 'compactRevision'>;
 
 /** One for each life of a member. */
 export class Monotony {
@@ -22,15 +22,15 @@ export class Monotony {
   }
 
   look({ term, commitIndex, trimmedIndex }: RaftMarks, tree: TreeMarks): void {
-    const { revision, historyFloor } = tree;
+    const { revision, compactRevision } = tree;
     if (term !== this.#term) this.#term = this.#next('term', this.#term, term);
     if (commitIndex !== this.#commit)
       this.#commit = this.#next('commit', this.#commit, commitIndex);
     if (trimmedIndex !== this.#trimmed)
       this.#trimmed = this.#next('trim point', this.#trimmed, trimmedIndex);
     if (revision !== this.#revision) this.#revision = this.#next('state', this.#revision, revision);
-    if (historyFloor !== this.#floor)
-      this.#floor = this.#next('history floor', this.#floor, historyFloor);
+    if (compactRevision !== this.#floor)
+      this.#floor = this.#next('history floor', this.#floor, compactRevision);
     if (revision > commitIndex)
       this.#problem(`I5: ${this.#name} has applied ${revision}, and committed is ${commitIndex}`);
   }

@@ -1,4 +1,4 @@
-/** One of them: registers by `Catalog.Keep`, each time through a connection of its own, as a script would. */
+/** One of them: registers by `Catalog.RegisterTtl`, each time through a connection of its own, as a script would. */
 import type { CallContext } from '../../../../src/api/fault-isolation.js';
 import { KeptRegistrations } from '../../../../src/api/ttl-registration.js';
 import { instancePath } from '../../../../src/codec/instance.js';
@@ -118,7 +118,7 @@ export class KeptServer implements SimProgram {
       ...place,
       ttlMs: this.#terms.ttlMs,
     };
-    const { instance } = await channel.ask(Catalog.Keep, said, { timeoutMs: TIMEOUT_MS });
+    const { instance } = await channel.ask(Catalog.RegisterTtl, said, { timeoutMs: TIMEOUT_MS });
     world.count('kept registrations heard');
     this.#heard(instance!.incarnation, sentMs, channel.history && historyToken(channel.history));
   }
@@ -142,7 +142,7 @@ export class KeptServer implements SimProgram {
     for (const session of this.#sessions.values()) session.closeAsked();
     this.#isLeaving = true;
     await channel.ask(
-      Catalog.Leave,
+      Catalog.DeregisterTtl,
       { service: this.#terms.service, id: this.name },
       { timeoutMs: TIMEOUT_MS },
     );

@@ -73,7 +73,7 @@ export class World implements AsyncDisposable {
   constructor(cluster: TestCluster) {
     this.cluster = cluster;
     this.client = cluster.connect();
-    const retry = { retriesMin: 1_000 };
+    const retry = { minRetries: 1_000 };
     const balancing = { ejection: false, breaker: false, retry } as const;
     this.discovery = this.client.discover('web', { balancer: 'round-robin', balancing });
   }

@@ -1,4 +1,4 @@
-/** A cluster of three members, with a gRPC client for each, for the tests of `Catalog.Keep`. */
+/** A cluster of three members, with a gRPC client for each, for the tests of `Catalog.RegisterTtl`. */
 import { Client, credentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll } from 'vitest';
 import { services } from '../../../../src/rpc/definitions.js';

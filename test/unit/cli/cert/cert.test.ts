@@ -23,9 +23,9 @@ const failure = (...line: string[]): Promise<string> =>
 it('makes credentials that a member takes', async () => {
   const files = { cert: pathOf('r1.crt'), key: pathOf('r1.key'), ca: pathOf('ca.crt') };
   const member = { cluster: 'demo', member: 'r1' };
-  const { identities, endsAt } = await readCredentials(files, Date.now(), member);
+  const { identities, expiresAt } = await readCredentials(files, Date.now(), member);
   expect(identities).toEqual([member]);
-  expect(Math.round((endsAt - Date.now()) / 86_400_000)).toBe(365);
+  expect(Math.round((expiresAt - Date.now()) / 86_400_000)).toBe(365);
 });
 
 it('keeps keys for their owner, in PKCS#8, which Java needs', () => {

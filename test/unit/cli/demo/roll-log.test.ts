@@ -1,14 +1,14 @@
 /** Goal: the demonstration's log tells of every server, however quick it was. */
 import { expect, test } from 'vitest';
 import { logRoll } from '../../../../src/cli/demo/demo.js';
-import type { Instance, RollEvent } from '../../../../src/client/index.js';
+import type { Instance, InstanceEvent } from '../../../../src/client/index.js';
 
 test('a server that joined before the view did is told of as well, once', async () => {
   const instance = { service: 'web', id: 'red', address: '127.0.0.1', port: 80 } as Instance;
   const snapshot = { type: 'snapshot', instances: [instance], revision: 7, time: 0, marked: false };
   async function* events() {
-    yield snapshot as unknown as RollEvent;
-    yield { ...snapshot, marked: true } as unknown as RollEvent;
+    yield snapshot as unknown as InstanceEvent;
+    yield { ...snapshot, marked: true } as unknown as InstanceEvent;
   }
   const lines: string[] = [];
   const print = (line: string) => void lines.push(line);

@@ -6,13 +6,13 @@ import {
   type MemberFacts,
   reportLines,
 } from '../../../../src/cli/commands/doctor/report.js';
-import type { Examination } from '../../../../src/client/index.js';
+import type { MemberDiagnostics } from '../../../../src/client/index.js';
 import { summary } from '../../../support/summary.js';
 
 const GIB = 1024 ** 3;
 const NOW = Date.parse('2026-12-22T12:00:00Z');
 
-const WELL: Examination = {
+const WELL: MemberDiagnostics = {
   runtime: 'Node.js 24.0.0',
   system: 'Linux 6.1 x64',
   files: { open: 100, max: 65_536, connectionsMax: 20_000 },
@@ -23,30 +23,32 @@ const WELL: Examination = {
     heapMaxBytes: 2 * GIB,
     swappedBytes: 0,
   },
-  load: { average: 0.5, processors: 2, heldUpMs: 3 },
+  load: { average: 0.5, processors: 2, eventLoopLagMs: 3 },
   disk: { freeBytes: 50 * GIB, totalBytes: 100 * GIB, writesMs: [0.3, 0.4, 0.9], problem: '' },
   ways: [],
-  certificateProblem: '',
+  certificateError: '',
 };
 
-type Change = { readonly [Part in keyof Examination]?: Partial<Examination[Part]> | string };
+type Change = {
+  readonly [Part in keyof MemberDiagnostics]?: Partial<MemberDiagnostics[Part]> | string;
+};
 
 /** r1 leads; `change` is of what it says of its machine, `view` of what it says of itself; null: nobody hears of it. */
 function member(name: string, change: Change = {}, view: object | null = {}): MemberFacts {
   const examination = Object.fromEntries(
     Object.entries(WELL).map(([part, value]) => {
-      const other = change[part as keyof Examination];
+      const other = change[part as keyof MemberDiagnostics];
       const isPart = typeof other === 'object' && !Array.isArray(other);
       return [part, isPart ? { ...(value as object), ...other } : (other ?? value)];
     }),
-  ) as unknown as Examination;
+  ) as unknown as MemberDiagnostics;
   const peers = { peerAddress: `${name}:8656`, configuredAddress: `${name}:8656` };
-  const builds = { version: '0.1.0', knownVersion: 8 };
+  const builds = { version: '0.1.0', maxSupportedVersion: 8 };
   const shown = {
     name,
     leader: 'r1',
     hasQuorum: true,
-    certificateEndsAt: 0,
+    certificateExpiresAt: 0,
     expiringTokens: [],
     ...builds,
     ...view,
@@ -67,7 +69,7 @@ function member(name: string, change: Change = {}, view: object | null = {}): Me
 
 function facts(third: MemberFacts, more: Partial<ClusterFacts> = {}): ClusterFacts {
   const members = [member('r1'), member('r2'), third];
-  const status = { ...members[0]!.view!, clusterVersion: 8, autoUpgrade: false, votersWanted: 3 };
+  const status = { ...members[0]!.view!, clusterVersion: 8, autoUpgrade: false, targetVoters: 3 };
   return { status, members, unhealthy: [], now: NOW, ...more };
 }
 
@@ -76,7 +78,7 @@ function found(...given: Parameters<typeof facts>) {
   const all = findAll(facts(...given));
   return {
     lines: all.map(({ level, check, who, what }) => `${level} ${check} ${who}: ${what}`),
-    remedies: all.map(({ remedy }) => remedy),
+    remedies: all.map(({ hint }) => hint),
   };
 }
 
@@ -107,16 +109,16 @@ describe('of r3 it finds', () => {
     ['a heap that is nearly full', member('r3', { memory: { heapBytes: 1.9 * GIB } })],
     ['memory on disk', member('r3', { memory: { swappedBytes: GIB } })],
     ['a machine with too much to do', member('r3', { load: { average: 9 } })],
-    ['a loop that is held up', member('r3', { load: { heldUpMs: 400 } })],
+    ['a loop that is held up', member('r3', { load: { eventLoopLagMs: 400 } })],
     ['a closed port between members', member('r3', { ways: [{ ...way, port: 'peer' }] as never })],
     ['a closed port of clients', member('r3', { ways: [{ ...way, port: 'client' }] as never })],
     ['a clock that is off', { ...member('r3'), clock: { aheadMs: -60_000, withinMs: 2 } }],
     ['an old build', member('r3', {}, { version: '0.0.9' })],
-    ['a certificate that ends', member('r3', {}, { certificateEndsAt: NOW + 3 * day })],
-    ['a certificate that has ended', member('r3', {}, { certificateEndsAt: NOW - day })],
+    ['a certificate that ends', member('r3', {}, { certificateExpiresAt: NOW + 3 * day })],
+    ['a certificate that has ended', member('r3', {}, { certificateExpiresAt: NOW - day })],
     [
       'new certificate files that cannot be used',
-      member('r3', { certificateProblem: 'the key does not fit' }),
+      member('r3', { certificateError: 'the key does not fit' }),
     ],
     [
       'a machine that was not examined',
@@ -127,7 +129,7 @@ describe('of r3 it finds', () => {
   it.each(rows)('%s', (_, third) => {
     const { lines, remedies } = found(third);
     expect(lines).toHaveLength(1);
-    expect({ line: lines[0], remedy: remedies[0] }).toMatchSnapshot();
+    expect({ line: lines[0], hint: remedies[0] }).toMatchSnapshot();
   });
 });
 
@@ -151,10 +153,10 @@ it('machines that it may not examine are one finding, and nothing of them is sai
 
 it('a member that strangers may join through is found once rules keep clients out', () => {
   const third = member('r3', {}, { accessMode: 'enforce' });
-  const of = (peerProof: string, accessMode: string) => {
+  const of = (peerAuth: string, accessMode: string) => {
     const members = [member('r1'), member('r2'), third].map((one) => ({
       ...one,
-      member: { ...one.member, peerProof: one === third ? peerProof : 'required' },
+      member: { ...one.member, peerAuth: one === third ? peerAuth : 'required' },
     }));
     const { status } = facts(third);
     return findAll({ ...facts(third), status: { ...status, accessMode }, members });
@@ -204,7 +206,7 @@ it('a member that others hear and that was not examined is no dead one, and noth
 it('without a leader nobody is blamed for following none, and nothing is said to be well that was not looked at', () => {
   const alone = member('r1', {}, { leader: undefined, hasQuorum: false });
   const gone = ['r2', 'r3'].map((name) => member(name, {}, null));
-  const status = { ...alone.view!, clusterVersion: 8, autoUpgrade: false, votersWanted: 3 };
+  const status = { ...alone.view!, clusterVersion: 8, autoUpgrade: false, targetVoters: 3 };
   const lost: ClusterFacts = { status, members: [alone, ...gone], unhealthy: undefined, now: NOW };
   const findings = findAll(lost);
   expect(findings.map(({ check, who }) => `${check} ${who}`)).toEqual([

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { eventRow } from '../../../../src/cli/json-output.js';
 import type {
-  CrowdEvent,
+  BulkChangeEvent,
   Instance,
   LeaderEvent,
   MemberEvents,
@@ -11,7 +11,7 @@ import { describeEvent, mergePast, tellStayed } from '../../../../src/format/clu
 import { asRevision } from '../../../../src/model/ids.js';
 import { NOW } from '../why/departures.js';
 
-const CROWD: CrowdEvent = {
+const CROWD: BulkChangeEvent = {
   type: 'lost',
   time: NOW,
   until: NOW + 8_000,
@@ -30,8 +30,8 @@ const CROWD: CrowdEvent = {
   isPartial: false,
 };
 
-const leads = (leader: string, term: number, time: number, withoutMs = 0): LeaderEvent => {
-  return { type: 'leader', time, term, leader, withoutMs };
+const leads = (leader: string, term: number, time: number, leaderlessMs = 0): LeaderEvent => {
+  return { type: 'leader', time, term, leader, leaderlessMs };
 };
 
 const seenBy = (member: string, since: number, ...events: MemberEvents['events']): MemberEvents => {

@@ -25,8 +25,8 @@ test.each([
 
 test('settings that are wrong send nobody to the help of the command', () => {
   const error = new RollcallError('INVALID_ARGUMENT', '/etc/r1.crt is not there');
-  const remedy = expect.stringContaining('rollcall config check');
-  expect(startFailure(error, PLACES)).toMatchObject({ code: 2, message: error.message, remedy });
+  const hint = expect.stringContaining('rollcall config check');
+  expect(startFailure(error, PLACES)).toMatchObject({ code: 2, message: error.message, hint });
 });
 
 test.each([
@@ -39,8 +39,8 @@ test.each([
   const others = ['listen', 'bind'].map((act) => new Error(`${act} ${code} h:2`));
   for (const error of [wrapped, ...others]) {
     const told = startFailure(error, PLACES);
-    expect(told).toMatchObject({ code: 1, message: mentioning('h:2'), remedy: mentioning(flag) });
-    const { message, remedy } = told as Exit;
-    expect({ message, remedy }).toMatchSnapshot();
+    expect(told).toMatchObject({ code: 1, message: mentioning('h:2'), hint: mentioning(flag) });
+    const { message, hint } = told as Exit;
+    expect({ message, hint }).toMatchSnapshot();
   }
 });

@@ -112,7 +112,7 @@ describe('data', () => {
     expect(await readPayload(undefined)).toHaveLength(0);
   });
 
-  it('of a file that is not there, or is too large, is refused with a remedy', async () => {
+  it('of a file that is not there, or is too large, is refused with a hint', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'rollcall-payload-'));
     onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
     const large = join(folder, 'large');

@@ -4,7 +4,7 @@
  */
 import { beforeEach, expect, it } from 'vitest';
 import { type Change, changesOf, type Roll } from '../../../../src/cli/watch/hooks.js';
-import type { Instance, InstanceList, RollEvent } from '../../../../src/client/index.js';
+import type { Instance, InstanceEvent, InstanceList } from '../../../../src/client/index.js';
 import { RollcallError } from '../../../../src/model/errors.js';
 import { asRevision } from '../../../../src/model/ids.js';
 import { errorWith } from '../../../support/errors.js';
@@ -24,21 +24,21 @@ function made(id: string, created: number): Instance {
   return instance({ id, createRevision: revision(created), revision: revision(created) });
 }
 
-function snapshot(at: number, instances: readonly Instance[], marked = false): RollEvent {
+function snapshot(at: number, instances: readonly Instance[], marked = false): InstanceEvent {
   return { type: 'snapshot', time: AT, revision: revision(at), instances, marked };
 }
 
-function join(at: number, id: string, marked = false): RollEvent {
+function join(at: number, id: string, marked = false): InstanceEvent {
   return { type: 'join', time: AT, revision: revision(at), instance: made(id, at), marked };
 }
 
-function leave(at: number, instance: Instance, marked = false): RollEvent {
+function leave(at: number, instance: Instance, marked = false): InstanceEvent {
   return { type: 'leave', time: AT, revision: revision(at), instance, reason: 'closed', marked };
 }
 
 type Read = InstanceList | RollcallError;
 
-async function see(events: readonly RollEvent[], reads: Read[] = []): Promise<string[]> {
+async function see(events: readonly InstanceEvent[], reads: Read[] = []): Promise<string[]> {
   const roll: Roll = {
     async *roll() {
       yield* events;
@@ -72,8 +72,8 @@ it('shows the list, then each change with the list after it, in the order of joi
 });
 
 it('passes over what is no change of the list', async () => {
-  const stale: RollEvent = { type: 'stale', time: AT, revision: revision(5), ageMs: 2_000 };
-  const live: RollEvent = { type: 'live', time: AT, revision: revision(6) };
+  const stale: InstanceEvent = { type: 'stale', time: AT, revision: revision(5), ageMs: 2_000 };
+  const live: InstanceEvent = { type: 'live', time: AT, revision: revision(6) };
   expect(await see([snapshot(5, [made('a', 1)]), stale, live])).toEqual(['snapshot 5 [a]']);
 });
 
@@ -117,15 +117,15 @@ it('fails when it may not read', async () => {
 });
 
 it('shows the list of another cluster, whatever its revision', async () => {
-  const former = { ...snapshot(90, [made('a', 3)]), history: 'c1.1' } as RollEvent;
-  const other = { ...snapshot(4, [made('b', 3)], true), history: 'c2.1' } as RollEvent;
+  const former = { ...snapshot(90, [made('a', 3)]), history: 'c1.1' } as InstanceEvent;
+  const other = { ...snapshot(4, [made('b', 3)], true), history: 'c2.1' } as InstanceEvent;
   const seen = ['snapshot 90 [a]', 'snapshot 4 [b]', 'join 5 [b,c]'];
   expect(await see([former, other, join(5, 'c')])).toEqual(seen);
 });
 
 it('waits for servers to register with another cluster before it believes that there is nobody', async () => {
-  const former = { ...snapshot(90, [made('a', 3)]), history: 'c1.1' } as RollEvent;
-  const other = { ...snapshot(1, [], true), history: 'c2.1' } as RollEvent;
+  const former = { ...snapshot(90, [made('a', 3)]), history: 'c1.1' } as InstanceEvent;
+  const other = { ...snapshot(1, [], true), history: 'c2.1' } as InstanceEvent;
   const startedAt = virtualTime.nowMs();
   const reads = [{ instances: [made('a', 3)], revision: 3, history: 'c2.1' }];
   expect(await see([former, other, join(3, 'a')], reads)).toEqual([
@@ -136,8 +136,8 @@ it('waits for servers to register with another cluster before it believes that t
 });
 
 it('lets go of the former list when a cluster takes its place that nobody has written to', async () => {
-  const former = { ...snapshot(90, [made('a', 3)]), history: 'c1.1' } as RollEvent;
-  const untouched = { ...snapshot(0, [], true), history: 'c2.1' } as RollEvent;
+  const former = { ...snapshot(90, [made('a', 3)]), history: 'c1.1' } as InstanceEvent;
+  const untouched = { ...snapshot(0, [], true), history: 'c2.1' } as InstanceEvent;
   const reads = [{ instances: [], revision: 0, history: 'c2.1' }];
   const seen = await see([former, untouched, join(4, 'b')], reads);
   expect(seen).toEqual(['snapshot 90 [a]', 'snapshot 0 []', 'join 4 [b]']);

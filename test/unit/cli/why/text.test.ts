@@ -6,7 +6,7 @@ import {
   lostTokens,
   type WhyFacts,
 } from '../../../../src/cli/commands/why.js';
-import type { AuditView, CrowdEvent, DepartureView } from '../../../../src/client/index.js';
+import type { AuditView, BulkChangeEvent, DepartureView } from '../../../../src/client/index.js';
 import { adviseOn } from '../../../../src/format/reasons.js';
 import { asRevision } from '../../../../src/model/ids.js';
 import { instance } from '../../../support/instance.js';
@@ -236,7 +236,7 @@ it('of one that never left, how far the record reaches is said', () => {
 });
 
 describe('one that left with a crowd, of which no departure is recorded', () => {
-  const crowd: CrowdEvent = {
+  const crowd: BulkChangeEvent = {
     ...{ type: 'lost', time: NOW - 200_000, until: NOW - 197_000, revision: asRevision(900) },
     ...{ count: 200, names: ['web/a'], sample: 200, isPartial: false },
     shares: [

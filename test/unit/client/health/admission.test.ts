@@ -2,11 +2,11 @@
 import { describe, expect, test } from 'vitest';
 import { BREAKER, call, fail, instances, LIMITS, openBook } from './fixtures.js';
 
-const OPENS_AT_ONCE = { ...BREAKER, consecutiveFailures: 1, callsMin: 1_000_000 };
+const OPENS_AT_ONCE = { ...BREAKER, consecutiveFailures: 1, minCalls: 1_000_000 };
 
 describe('a breaker in the book', () => {
   const options = { breaker: OPENS_AT_ONCE, serviceBreaker: OPENS_AT_ONCE };
-  const rates = { breaker: { ...BREAKER, callsMin: 4 } };
+  const rates = { breaker: { ...BREAKER, minCalls: 4 } };
 
   test('of an instance that is open makes it unusable until it is half open', () => {
     const { health, types } = openBook(rates, instances(10));

@@ -75,13 +75,13 @@ export class BreakerModel {
   }
 
   #isTooMuch({ fails, isSlow }: { fails: boolean; isSlow: boolean }, nowMs: number): boolean {
-    const { consecutiveFailures: row, windowMs, callsMin } = this.#terms;
+    const { consecutiveFailures: row, windowMs, minCalls } = this.#terms;
     const last = this.#ended.slice(-row);
     if (fails && row > 0 && last.length === row && last.every((each) => each.fails)) return true;
     const bucketMs = windowMs / 10;
     const oldest = Math.floor(nowMs / bucketMs) - 9;
     const recent = this.#ended.filter(({ endedMs }) => Math.floor(endedMs / bucketMs) >= oldest);
-    if (recent.length < callsMin || !(fails || isSlow)) return false;
+    if (recent.length < minCalls || !(fails || isSlow)) return false;
     const percent = (some: Ended[]): number => (some.length * 100) / recent.length;
     const failed = percent(recent.filter((each) => each.fails));
     const slow = percent(recent.filter((each) => each.isSlow));
@@ -91,9 +91,9 @@ export class BreakerModel {
 
   /** As with the least of all randomness. */
   #open(nowMs: number): BreakerState {
-    const { openMs, openMaxMs } = this.#terms;
-    if (this.state === 'CLOSED' && nowMs - this.#closedAtMs >= openMaxMs) this.#openings = 0;
-    this.#openUntilMs = nowMs + Math.min(openMs * 2 ** this.#openings, openMaxMs) / 2;
+    const { openMs, maxOpenMs } = this.#terms;
+    if (this.state === 'CLOSED' && nowMs - this.#closedAtMs >= maxOpenMs) this.#openings = 0;
+    this.#openUntilMs = nowMs + Math.min(openMs * 2 ** this.#openings, maxOpenMs) / 2;
     this.#openings++;
     this.#ended = [];
     this.state = 'OPEN';

@@ -26,7 +26,7 @@ function openAgain(target: Breaker, nowMs: number): { openMs: number; untilMs: n
 
 describe('a closed breaker', () => {
   test('opens after failures in a row, and a success between them starts the row again', () => {
-    const target = breaker({ consecutiveFailures: 3, callsMin: 1_000 });
+    const target = breaker({ consecutiveFailures: 3, minCalls: 1_000 });
     fail(target, 2, 0);
     target.end('ok', 0, 0);
     fail(target, 2, 0);
@@ -54,13 +54,13 @@ describe('a closed breaker', () => {
   });
 
   test('opens at the rate of slow calls, when there is such a thing', () => {
-    const target = breaker({ slowMs: 100, slowPercent: 80, callsMin: 10 });
+    const target = breaker({ slowMs: 100, slowPercent: 80, minCalls: 10 });
     for (let i = 0; i < 2; i++) target.end('ok', 99, 200);
     for (let i = 0; i < 7; i++) expect(target.end('ok', 100, 200)).toBeUndefined();
     expect(target.end('ok', 100, 200)?.reason).toMatchInlineSnapshot(
       `"80 % of 10 calls were slow"`,
     );
-    const patient = breaker({ callsMin: 1 });
+    const patient = breaker({ minCalls: 1 });
     expect(patient.end('ok', 1e9, 1e9)).toBeUndefined();
   });
 });
@@ -77,7 +77,7 @@ describe('an open breaker', () => {
   });
 
   test('doubles its time at each return, up to the longest', () => {
-    const target = breaker({ consecutiveFailures: 1, openMaxMs: 18_000 });
+    const target = breaker({ consecutiveFailures: 1, maxOpenMs: 18_000 });
     let nowMs = 0;
     const times: number[] = [];
     for (let i = 0; i < 5; i++) {
@@ -89,7 +89,7 @@ describe('an open breaker', () => {
   });
 
   test('starts over with the doubling after it was closed for long, not before', () => {
-    const target = breaker({ consecutiveFailures: 1, probes: 1, openMaxMs: 60_000 });
+    const target = breaker({ consecutiveFailures: 1, probes: 1, maxOpenMs: 60_000 });
     const close = (atMs: number): void => {
       target.begin(atMs);
       expect(target.end('ok', 0, atMs)?.state).toBe('CLOSED');
@@ -182,15 +182,15 @@ describe('a half-open breaker', () => {
   });
 
   test('that has closed begins to count anew', () => {
-    const { target, nowMs } = halfOpen({ consecutiveFailures: 3, callsMin: 4, probes: 1 });
+    const { target, nowMs } = halfOpen({ consecutiveFailures: 3, minCalls: 4, probes: 1 });
     target.begin(nowMs);
     expect(target.end('ok', 0, nowMs)?.state).toBe('CLOSED');
     fail(target, 2, nowMs);
     expect(target.state).toBe('CLOSED');
     fail(target, 1, nowMs);
     expect(target.state).toBe('OPEN');
-    const rate = halfOpen({ callsMin: 4, probes: 1 });
-    rate.target.retune({ ...BREAKER, callsMin: 4, probes: 1 });
+    const rate = halfOpen({ minCalls: 4, probes: 1 });
+    rate.target.retune({ ...BREAKER, minCalls: 4, probes: 1 });
     rate.target.begin(rate.nowMs);
     rate.target.end('ok', 0, rate.nowMs);
     fail(rate.target, 3, rate.nowMs);
@@ -228,12 +228,12 @@ const anyStep = fc.record({
 const anyTerms = fc.record({
   consecutiveFailures: fc.constantFrom(0, 2, 4),
   windowMs: fc.constantFrom(100, 400),
-  callsMin: fc.integer({ min: 1, max: 6 }),
+  minCalls: fc.integer({ min: 1, max: 6 }),
   failurePercent: fc.constantFrom(1, 50, 100),
   slowMs: fc.constantFrom(20, Number.POSITIVE_INFINITY),
   slowPercent: fc.constantFrom(30, 100),
   openMs: fc.constantFrom(20, 50),
-  openMaxMs: fc.constantFrom(60, 500),
+  maxOpenMs: fc.constantFrom(60, 500),
   probes: fc.integer({ min: 1, max: 3 }),
 });
 

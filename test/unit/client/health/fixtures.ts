@@ -15,15 +15,15 @@ import type { Instance } from '../../../../src/model/instance.js';
 import { instance } from '../../../support/instance.js';
 
 export const BREAKER: BreakerTerms = {
-  ...{ consecutiveFailures: 0, windowMs: 10_000, callsMin: 20, failurePercent: 50 },
+  ...{ consecutiveFailures: 0, windowMs: 10_000, minCalls: 20, failurePercent: 50 },
   ...{ slowMs: Number.POSITIVE_INFINITY, slowPercent: 100 },
-  ...{ openMs: 5_000, openMaxMs: 300_000, probes: 3 },
+  ...{ openMs: 5_000, maxOpenMs: 300_000, probes: 3 },
 };
 export const EJECTION: EjectionTerms = {
   ...{ consecutiveErrors: 5, sweepMs: 10_000, baseMs: 30_000, maxMs: 300_000, maxPercent: 10 },
-  ...{ instancesMin: 5, deviations: 1.9, requestsMin: 100, failurePercent: 0 },
+  ...{ minInstances: 5, deviations: 1.9, minRequests: 100, failurePercent: 0 },
 };
-export const LIMITS: LimitTerms = { requestsMax: 2, serviceRequestsMax: 3 };
+export const LIMITS: LimitTerms = { maxRequests: 2, maxServiceRequests: 3 };
 
 /** Always the least, or always the most. */
 export const LEAST: Random = { below: () => 0 };

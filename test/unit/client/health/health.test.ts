@@ -16,7 +16,7 @@ import {
   successor,
 } from './fixtures.js';
 
-const OPENS_AT_ONCE = { ...BREAKER, consecutiveFailures: 1, callsMin: 1_000_000 };
+const OPENS_AT_ONCE = { ...BREAKER, consecutiveFailures: 1, minCalls: 1_000_000 };
 
 describe('an ejected instance', () => {
   test('is not usable until its time is up, and both are told', () => {
@@ -116,7 +116,7 @@ test('those that are due one after the other are looked at together', () => {
 });
 
 describe('an instance that', () => {
-  const terms = { ejection: EJECTION, breaker: { ...BREAKER, callsMin: 8 } };
+  const terms = { ejection: EJECTION, breaker: { ...BREAKER, minCalls: 8 } };
 
   test('left and came back is not what it was', () => {
     const list = instances(10);
@@ -244,7 +244,7 @@ describe('a calm book', () => {
   test('takes twenty thousand instances', () => {
     const list = instances(20_000);
     // Breakers are there, and none opens: the service's would refuse the rest.
-    const breaker = { ...BREAKER, callsMin: 1_000_000 };
+    const breaker = { ...BREAKER, minCalls: 1_000_000 };
     const { health } = openBook({ ejection: EJECTION, breaker, slowStartMs: 1_000 }, list);
     for (let i = 0; i < 20_000; i++) fail(health, `i${i}`, { at: i / 10 });
     const out = list.filter(({ id }) => !health.isUsable(id)).length;
@@ -278,7 +278,7 @@ test('whatever happens, no more are ejected than may be, and what is due is done
     fc.property(percents, fc.array(anyAct, { maxLength: 80 }), (maxPercent, acts) => {
       let list = instances(12);
       const { health, told } = openBook(
-        { ejection: { ...EJECTION, maxPercent }, breaker: { ...BREAKER, callsMin: 9 } },
+        { ejection: { ...EJECTION, maxPercent }, breaker: { ...BREAKER, minCalls: 9 } },
         list,
       );
       const began: { id: string; atMs: number }[] = [];

@@ -187,7 +187,7 @@ test('never more are out than the share, whatever happens', () => {
     errors: fc.nat(120),
     up: fc.option(fc.nat(50), { freq: 6, nil: undefined }),
   });
-  const terms = { consecutiveErrors: 3, requestsMin: 10, failurePercent: 50, baseMs: 15_000 };
+  const terms = { consecutiveErrors: 3, minRequests: 10, failurePercent: 50, baseMs: 15_000 };
   fc.assert(
     fc.property(fc.nat(100), fc.array(step, { maxLength: 60 }), (maxPercent, steps) => {
       const { tracks, ejections } = open(30, { ...terms, maxPercent });

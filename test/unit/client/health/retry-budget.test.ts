@@ -3,8 +3,8 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { RetryBudget } from '../../../../src/client/health/retry-budget.js';
 
-function budget(budgetPercent: number, retriesMin: number): RetryBudget {
-  return new RetryBudget({ budgetPercent, retriesMin });
+function budget(budgetPercent: number, minRetries: number): RetryBudget {
+  return new RetryBudget({ budgetPercent, minRetries });
 }
 
 function takeAll(target: RetryBudget, nowMs: number): number {
@@ -52,7 +52,7 @@ describe('a budget of retries', () => {
     const target = budget(50, 5);
     for (let i = 0; i < 100; i++) target.called(0);
     for (let i = 0; i < 20; i++) target.take(0);
-    target.retune({ budgetPercent: 25, retriesMin: 1 });
+    target.retune({ budgetPercent: 25, minRetries: 1 });
     expect(takeAll(target, 0)).toBe(5 + 1);
   });
 

@@ -19,7 +19,7 @@ test('a stream whose token is good for a year lasts that long, and not as long a
     return () => {};
   };
   const hash = createHash('sha256').update(SECRET).digest('hex');
-  const token = () => ({ kind: 'token', roles: [], hash, endsAt: 365 * DAY_MS });
+  const token = () => ({ kind: 'token', roles: [], hash, expiresAt: 365 * DAY_MS });
   const ports = { after, wallMs: () => nowMs, nowMs: () => nowMs };
   const access = { token, issuers: new Map(), isStranger: () => false };
   const terms = { access, ports, logger: SILENT, metrics: { loginFailed: () => {} } };
@@ -47,7 +47,7 @@ test('a stream whose token is good for a year lasts that long, and not as long a
 
 test('the token of a stream is looked at again only when a rule has changed: there may be very many', () => {
   const hash = createHash('sha256').update(SECRET).digest('hex');
-  const token = vi.fn(() => ({ kind: 'token', roles: [], hash, endsAt: 0 }));
+  const token = vi.fn(() => ({ kind: 'token', roles: [], hash, expiresAt: 0 }));
   const access = { token, issuers: new Map(), isStranger: () => false, era: {} };
   const ports = { after: () => () => {}, wallMs: () => 1, nowMs: () => 1 };
   const terms = { access, ports, logger: SILENT, metrics: { loginFailed: () => {} } };

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { wholeSpec } from '../../../../src/catalog/spec.js';
 import { encodeInstance } from '../../../../src/codec/instance.js';
-import type { CrowdEvent, Share } from '../../../../src/model/cluster-events.js';
+import type { BulkChangeEvent, Share } from '../../../../src/model/cluster-events.js';
 import { asTerm } from '../../../../src/model/ids.js';
 import { TIMELINE_CROWDS_MAX, TIMELINE_LEAVERS_MAX } from '../../../../src/model/limits.js';
 import { Leavers, RecentEvents } from '../../../../src/server/events/recent-events.js';
@@ -36,13 +36,13 @@ class Setting {
     this.recent.applied(result, this.driver.time);
   }
 
-  crowds(from = 0): CrowdEvent[] {
+  crowds(from = 0): BulkChangeEvent[] {
     const { events } = this.recent.timeline(from);
     return events.filter((event) => event.type !== 'leader');
   }
 }
 
-const shares = ({ shares: all }: CrowdEvent, trait: Share['trait']) =>
+const shares = ({ shares: all }: BulkChangeEvent, trait: Share['trait']) =>
   all.filter((share) => share.trait === trait).map(({ value, count }) => `${value} ${count}`);
 
 test('two hundred instances of a zone that vanish are one event, which says zone and services', () => {
@@ -175,8 +175,8 @@ test('changes of the leader are kept with how long there was none', () => {
   recent.follows('r2', 3, START + 5_900);
   const { events } = recent.timeline(START + 1);
   expect(events).toEqual([
-    { type: 'leader', time: START + 5_000, term: 2, leader: '', withoutMs: 0 },
-    { type: 'leader', time: START + 5_900, term: 3, leader: 'r2', withoutMs: 900 },
+    { type: 'leader', time: START + 5_000, term: 2, leader: '', leaderlessMs: 0 },
+    { type: 'leader', time: START + 5_900, term: 3, leader: 'r2', leaderlessMs: 900 },
   ]);
 });
 
