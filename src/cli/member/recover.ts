@@ -149,7 +149,7 @@ export interface RestoreFlags {
   readonly to: string;
   readonly name?: string;
   readonly replace?: string;
-  readonly setAside?: true;
+  readonly keepOldData?: true;
   /** For the audit. */
   readonly who: string;
 }
@@ -160,7 +160,7 @@ export async function runRestore(file: string, flags: RestoreFlags): Promise<voi
   if (wrong !== undefined) throw new UsageError(wrong, 'it is the one in `serve --name`');
   const [source, out] = [file === STANDARD ? file : resolve(file), resolve(to)];
   const clock = { wallMs: () => Date.now() };
-  const terms = { file: source, out, name, replaces, who, clock, setsAside: flags.setAside };
+  const terms = { file: source, out, name, replaces, who, clock, setsAside: flags.keepOldData };
   const restored = await restoreBackup(terms).catch((error) => {
     throw isRollcallError(error) ? backupFailure(error) : folderFailure(error, out);
   });
