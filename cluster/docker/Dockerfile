@@ -16,7 +16,7 @@ RUN apt-get update \
 COPY --from=package /usr/local/bin/node /usr/local/bin/
 COPY --from=package /rollcall/ /usr/local/
 
-ENV ROLLCALL_DATA=/var/lib/rollcall UV_THREADPOOL_SIZE=8 \
+ENV ROLLCALL_DATA_DIR=/var/lib/rollcall UV_THREADPOOL_SIZE=8 \
     MALLOC_ARENA_MAX=2 MALLOC_MMAP_THRESHOLD_=262144 MALLOC_TRIM_THRESHOLD_=1048576
 USER 10001:10001
 VOLUME /var/lib/rollcall

@@ -12,40 +12,40 @@ groups:
       - record: rollcall:failure_tolerance
         expr: max by (cluster) (rollcall_failure_tolerance{job="rollcall"})
       # Members that have no majority behind them while others have. They still show the roll as it was when they were cut off.
-      - record: rollcall:cut_off
+      - record: rollcall:partitioned
         expr: rollcall_failure_tolerance{job="rollcall"} < 0 and on (cluster) rollcall:failure_tolerance >= 0
       - record: rollcall:members_missing
-        expr: min by (cluster) (rollcall_members_missing{job="rollcall"} unless rollcall:cut_off)
+        expr: min by (cluster) (rollcall_members_missing{job="rollcall"} unless rollcall:partitioned)
       # The health that the members evaluated, as the UI and the CLI show it. The service alerts only
       # add how long a reason must last. docs/reference/metrics.md lists the reasons.
       - record: rollcall:service_health
         expr: |
           max by (cluster, service, status, reason) (
-            rollcall_service_health{job="rollcall"} unless ignoring (service, status, reason) rollcall:cut_off
+            rollcall_service_health{job="rollcall"} unless ignoring (service, status, reason) rollcall:partitioned
           )
       - record: rollcall:service_expected
         expr: |
           max by (cluster, service) (
-            rollcall_service_expected_instances{job="rollcall"} unless ignoring (service) rollcall:cut_off
+            rollcall_service_expected_instances{job="rollcall"} unless ignoring (service) rollcall:partitioned
           )
       - record: rollcall:service_listed
         expr: |
           max by (cluster, service) (
-            rollcall_instances{job="rollcall", state="UP"} unless ignoring (service, state) rollcall:cut_off
+            rollcall_instances{job="rollcall", state="UP"} unless ignoring (service, state) rollcall:partitioned
           )
-      - record: rollcall:service_up_lately
+      - record: rollcall:service_up_recent
         expr: max_over_time(rollcall:service_listed[15m])
       # A service that has lost all instances has no series of its own any more: it counts as 0.
       - record: rollcall:service_up
         expr: |
           rollcall:service_listed
-          or 0 * rollcall:service_up_lately
+          or 0 * rollcall:service_up_recent
           or 0 * rollcall:service_expected
       # Instances that timed out and are served as a last resort.
       - record: rollcall:service_suspect
         expr: |
           max by (cluster, service) (
-            rollcall_instances{job="rollcall", state="SUSPECT"} unless ignoring (service, state) rollcall:cut_off
+            rollcall_instances{job="rollcall", state="SUSPECT"} unless ignoring (service, state) rollcall:partitioned
           )
       # Instances that left without a word in the last quarter of an hour. Members count from their start, and one that was not there
       # a quarter of an hour ago has counted nothing older.
@@ -130,7 +130,7 @@ groups:
             rollcall:service_health{reason=~"none_up|most_missing"}
             or rollcall:service_health{reason="only_suspects"} and rollcall:service_health offset 1m
             or rollcall:service_health{reason=~"instances_lost|calls_failing"} and on (cluster, service) (
-              rollcall:service_lost > 50 and rollcall:service_up < 0.5 * rollcall:service_up_lately
+              rollcall:service_lost > 50 and rollcall:service_up < 0.5 * rollcall:service_up_recent
             )
           )
         for: 1m

@@ -155,7 +155,17 @@ function rehearse(node, program, level, work) {
   // Its ports are free there: each address that begins so is of this machine.
   const host = `127.${[254, 254, 253].map((most) => 1 + Math.floor(Math.random() * most)).join('.')}`;
   const member = ['--name', 'r1', '--listen', host, '--initial-members', `r1=${host}:8656`];
-  run(node, REHEARSAL, program, level, compiled, 'serve', '--data', join(work, 'data'), ...member);
+  run(
+    node,
+    REHEARSAL,
+    program,
+    level,
+    compiled,
+    'serve',
+    '--data-dir',
+    join(work, 'data'),
+    ...member,
+  );
   run(node, '--eval', TAKE, program, compiled);
   return compiled;
 }

@@ -210,7 +210,7 @@ export function secondLargest(values: readonly number[]): number {
   return [...values].sort((a, b) => b - a)[1] ?? 0;
 }
 
-/** Encodes a baseline as the value of the field `rollout.usual`. */
+/** Encodes a baseline as the value of the field `rollout.baseline`. */
 export function encodeBaseline({ identities, shared, byIdentity }: Baseline): string {
   const encode = ({ requests, failures, clientErrors, medianMs }: CallSummary): string =>
     [requests, failures, clientErrors, Math.round(medianMs * 1_000)]

@@ -32,14 +32,14 @@ export function rolloutOf(settings: Pick<ServiceSettings, 'fields'>): Rollout | 
     steps: field('steps').split(',').map(Number),
     everyMs: Number(field('everyMs')),
     since: Number(field('since')),
-    usual: decodeBaseline(field('usual')),
+    usual: decodeBaseline(field('baseline')),
     limits: {
       latencyRatio: limit('latencyRatio'),
       latencyIncreaseMs: Number(field('latencyIncreaseMs')),
       clientErrorPoints: limit('clientErrorPoints'),
     },
     requiresVerify: field('verify') === ON,
-    why: field('why'),
+    why: field('reason'),
   };
 }
 
@@ -53,12 +53,12 @@ export function rolloutFields(rollout: Rollout): Record<string, string> {
     'rollout.steps': rollout.steps.join(','),
     'rollout.everyMs': String(rollout.everyMs),
     'rollout.since': String(rollout.since),
-    'rollout.usual': encodeBaseline(rollout.usual),
+    'rollout.baseline': encodeBaseline(rollout.usual),
     'rollout.latencyRatio': String(limits.latencyRatio),
     'rollout.latencyIncreaseMs': String(limits.latencyIncreaseMs),
     'rollout.clientErrorPoints': String(limits.clientErrorPoints),
     'rollout.verify': rollout.requiresVerify ? ON : OFF,
-    'rollout.why': rollout.why,
+    'rollout.reason': rollout.why,
   };
 }
 

@@ -113,7 +113,7 @@ const REMEDIES: Readonly<Record<ErrorCode, string>> = {
   OLDER_VERSION:
     'to take the data along, start the cluster with the build that wrote it and run its `rollcall export /`; then start this ' +
     'build on an empty data directory and run `rollcall tree import`',
-  WRONG_MEMBER: 'give each member a data directory of its own with --data',
+  WRONG_MEMBER: 'give each member a data directory of its own with --data-dir',
   REMOVED: 'empty its data directory and start it with --join',
   QUORUM_AT_RISK: 'first bring back the members that do not answer: `rollcall status` names them',
   CONFIRMATION_REQUIRED: 'first correct what it names, or add the flag that accepts it',

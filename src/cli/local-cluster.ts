@@ -131,7 +131,7 @@ function startChild(
   const flags = {
     '--name': name,
     '--cluster': 'local',
-    '--data': join(options.dataDir, name),
+    '--data-dir': join(options.dataDir, name),
     '--log-level': options.logLevel ?? 'warn',
     ...Object.fromEntries(
       Object.entries(ports).map(([door, port]) => [`--${door}-port`, `${port}`]),
@@ -267,7 +267,7 @@ function temporaryFolder(): string {
     return mkdtempSync(join(tmpdir(), 'rollcall-'));
   } catch (error) {
     const text = `no temporary folder can be made: ${(error as Error).message}`;
-    throw new Failure(text, 'name a folder with --data, or another place with TMPDIR');
+    throw new Failure(text, 'name a folder with --data-dir, or another place with TMPDIR');
   }
 }
 

@@ -42,12 +42,12 @@ const ROLLOUT_FIELDS = {
   'rollout.steps': /^\d{1,3}(\.\d\d?)?(,\d{1,3}(\.\d\d?)?)*$/,
   'rollout.everyMs': /^\d{1,15}$/,
   'rollout.since': /^\d{1,15}$/,
-  'rollout.usual': new RegExp(`^\\d{1,15} ${SUMMARY}( \\d{1,10}:${SUMMARY})*$`),
+  'rollout.baseline': new RegExp(`^\\d{1,15} ${SUMMARY}( \\d{1,10}:${SUMMARY})*$`),
   'rollout.latencyRatio': LIMIT,
   'rollout.latencyIncreaseMs': /^\d{1,15}$/,
   'rollout.clientErrorPoints': LIMIT,
   'rollout.verify': /^(on|off)$/,
-  'rollout.why': /^/,
+  'rollout.reason': /^/,
 };
 export const ROLLOUT: readonly string[] = Object.keys(ROLLOUT_FIELDS);
 

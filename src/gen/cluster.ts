@@ -474,7 +474,7 @@ export interface BackupResponse {
 export interface ChangeMemberRequest {
   /**
    * add: lets in the newcomer that waits under a name that was removed; it learns, and votes once it has caught up.
-   * promote: a learner votes. remove: it is no member any more, and its name is barred. lead: it takes over.
+   * promote: a learner votes. remove: it is no member any more, and its name is barred. transfer-leader: it takes over.
    * voters: so many members are to vote from now on, instead of a name. upgrade: the cluster version rises to the newest
    * that all members know, and none can go back to an older build any more.
    */

@@ -3,7 +3,7 @@ import type { ErrorCode } from './errors.js';
 import type { ConfiguredMember } from './raft-log.js';
 
 /** What operators do to a member, by its name. */
-export const MEMBER_ACTIONS = ['add', 'promote', 'remove', 'lead'] as const;
+export const MEMBER_ACTIONS = ['add', 'promote', 'remove', 'transfer-leader'] as const;
 export type MemberAction = (typeof MEMBER_ACTIONS)[number];
 
 /** For the audit. */

@@ -37,7 +37,7 @@ export function createNotices({ logger, clock, diskSpace }: NoticesPorts) {
     const { split } = core.parts.integrity;
     if (split === undefined && said.has('split'))
       logger.warn(
-        { event: 'state.agreed' },
+        { event: 'state.converged' },
         'a majority of the members holds the same state again',
       );
     if (isNews('split', split !== undefined)) saySplit(logger, split!, core.peers);
@@ -138,7 +138,7 @@ export function lackNotice({ logger, metrics, clock }: LackPorts): (lack: Lack) 
     metrics.lacked(isRefused);
     const who = identities.join(' ');
     if (!refusals.isNews({ peer: who, problem: why }, clock.nowMs())) return;
-    const event = isRefused ? 'access.refused' : 'access.reported';
+    const event = isRefused ? 'access.denied' : 'access.would_deny';
     const text = isRefused ? 'refused' : 'would be refused if rules were enforced';
     logger.warn({ event, who, why }, `${text}: ${why}`);
   };

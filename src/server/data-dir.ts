@@ -105,7 +105,7 @@ export async function keepPrivate(
     logger.info({ dataDir, closed }, 'the data directory was open to other users, and is closed');
   if (open > 0)
     logger.warn(
-      { event: 'data.open', dataDir, open },
+      { event: 'data_dir.insecure_permissions', dataDir, open },
       'other users of this machine can read the data directory: its file system keeps no permissions',
     );
 }

@@ -327,7 +327,7 @@ export class SocketTransport implements Transport {
     const kept = keepAddressed(messages, from, this.#options.self.id);
     if (kept.length < messages.length) {
       this.#options.logger.warn(
-        { event: 'peer.wrong', peer: from },
+        { event: 'peer.misdirected', peer: from },
         'dropped messages with a wrong address',
       );
     }

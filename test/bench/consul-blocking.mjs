@@ -48,7 +48,7 @@ async function startRollcall() {
   const [port, client, peer, http] = await freePorts(4);
   const flags = {
     '--name': 'r1',
-    '--data': makeFolder(),
+    '--data-dir': makeFolder(),
     '--initial-members': `r1=127.0.0.1:${peer}`,
     '--client-port': client,
     '--peer-port': peer,

@@ -259,7 +259,7 @@ async function planMembers(
     const guestPorts = GUESTS.map((guest, nth) => [`${guest}Port`, guests[nth]]);
     const own = {
       '--name': name,
-      '--data': dataDir?.(name) ?? join(folder, name),
+      '--data-dir': dataDir?.(name) ?? join(folder, name),
       ...(i < founding ? { '--initial-members': founders } : { '--join': via }),
       '--client-port': String(client),
       '--peer-port': String(peer),
@@ -272,7 +272,7 @@ async function planMembers(
       peerPort: peer,
       httpAddress: `127.0.0.1:${http}`,
       ...(Object.fromEntries(guestPorts) as GuestPorts),
-      dataDir: own['--data'],
+      dataDir: own['--data-dir'],
       log: '',
       process: undefined,
       exited: Promise.resolve({ code: 0, signal: null }),

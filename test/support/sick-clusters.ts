@@ -146,7 +146,7 @@ function elections(members: TestCluster): SickState {
     for (let i = 0; i < ELECTIONS; i++) {
       const leader = await members.untilLeader();
       const other = members.members.find(({ name }) => name !== leader)!;
-      await admin.changeMember('lead', other.name);
+      await admin.changeMember('transfer-leader', other.name);
     }
     return () => {};
   };

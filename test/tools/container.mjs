@@ -22,7 +22,7 @@ export class Container {
     this.#env = { PATH, ...env, ...service.environment };
     const steps = [
       `mount --bind ${root} ${root}`,
-      `mount --bind ${data} ${root}${env.ROLLCALL_DATA}`,
+      `mount --bind ${data} ${root}${env.ROLLCALL_DATA_DIR}`,
       `mount -t proc proc ${root}/proc`,
       `mount --rbind /dev ${root}/dev`,
       ...(service.read_only ? [`mount -o remount,bind,ro ${root}`] : []),

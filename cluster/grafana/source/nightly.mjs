@@ -15,7 +15,7 @@ share: zone, host, member or version.
 const STEPS = `| Step | Its way back |
 |---|---|
 | \`rollcall drain web/a --for 1h\`: nobody picks it any more | \`rollcall undrain web/a\`, or the hour ends |
-| \`rollcall members lead r2\`: another member leads | \`rollcall members lead r1\` |
+| \`rollcall members transfer-leader r2\`: another member leads | \`rollcall members transfer-leader r1\` |
 | start a member again, on its disk | none is needed |
 
 Each says with \`--dry-run\` what it would do. While there is no majority, stop nobody.`;

@@ -53,7 +53,7 @@ spec:
             - rollcall
             - serve
             - --name=$(POD)
-            - --data=/var/lib/rollcall
+            - --data-dir=/var/lib/rollcall
             # Everywhere, so that `kubectl port-forward` finds it; `::` where pods have IPv6 alone.
             - --listen=0.0.0.0
             - --advertise=$(POD).$(DOMAIN)

@@ -80,7 +80,7 @@ export function noteDeniedReports(service: string, { deniedReports }: Calls): vo
   if (deniedReports === 0) return;
   const ignored = `ignored ${count(deniedReports, 'call report')} since the split was last changed`;
   note(
-    `${ignored}: the callers lack "report ${service}". Grant it to those that you trust; the members log who they are (access.refused)`,
+    `${ignored}: the callers lack "report ${service}". Grant it to those that you trust; the members log who they are (access.denied)`,
   );
 }
 

@@ -33,7 +33,7 @@ A member that is killed is started again after 250 ms. To have it away for longe
 interface DevFlags {
   readonly members: number;
   readonly basePort: number;
-  readonly data?: string;
+  readonly dataDir?: string;
   readonly for?: number;
   readonly logLevel: string;
   readonly demo?: true;
@@ -47,7 +47,7 @@ export function addDev(program: Command): void {
     .child('dev', 'run a local cluster until Ctrl-C')
     .option('--members <n>', 'how many: 1, 3, 5 or 7', parseMembers, 3)
     .option(
-      '--data <dir>',
+      '--data-dir <dir>',
       'keep the data in this folder (default: a temporary folder, removed on exit)',
     )
     .option('--base-port <port>', 'first port; members add 10 each', parsePort, BASE_PORT);
@@ -80,7 +80,7 @@ export function addDev(program: Command): void {
   command
     .examples([
       ['', 'three members; `connect()` in this folder finds them'],
-      ['--members 1 --data ./roll', 'one member that keeps its data'],
+      ['--members 1 --data-dir ./roll', 'one member that keeps its data'],
       ['--zookeeper', 'fails when programs made for ZooKeeper cannot be let in'],
       ['--demo', 'k kills the leader, s stops a server, q ends it'],
       ['--demo --for 10s </dev/null', 'one line per event, for ten seconds'],
@@ -89,16 +89,16 @@ export function addDev(program: Command): void {
 }
 
 async function runDev(flags: DevFlags): Promise<void> {
-  if (flags.data !== undefined) checkKept(flags.data, flags.members);
+  if (flags.dataDir !== undefined) checkKept(flags.dataDir, flags.members);
   const stop = stopSignal(flags.for).signal;
   const options = {
     ...flags,
-    data: flags.data,
+    data: flags.dataDir,
     guests: guestsAsked(flags),
     onEvent: (name: string, what: string) => note(`${name}  ${what}`),
     onLog: (line: string) => note(process.stderr.isTTY ? plainLogLine(line) : line),
   };
-  printLine(`Rollcall dev: ${count(flags.members, 'member')}. ${dataNote(flags.data)}`);
+  printLine(`Rollcall dev: ${count(flags.members, 'member')}. ${dataNote(flags.dataDir)}`);
   await withLocalCluster(options, stop, async (run) => {
     printLine(readyLine(run));
     printLine(pageLine(run));
@@ -114,7 +114,7 @@ function checkKept(folder: string, members: number): void {
   if (kept <= members) return;
   throw new UsageError(
     `${folder} holds a cluster of ${kept} members`,
-    `--members ${kept % 2 === 1 ? kept : kept + 1}, or another folder with --data`,
+    `--members ${kept % 2 === 1 ? kept : kept + 1}, or another folder with --data-dir`,
   );
 }
 

@@ -99,7 +99,7 @@ const ACTS: readonly (readonly [MemberAction, string, string])[] = [
     'remove a member for good: no new member can use its name',
     'its machine is gone for good',
   ],
-  ['lead', 'make a member the leader', 'before work on the machine of the leader'],
+  ['transfer-leader', 'make a member the leader', 'before work on the machine of the leader'],
 ];
 
 function addAct(group: Command, [action, description, example]: (typeof ACTS)[number]): void {

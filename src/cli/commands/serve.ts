@@ -13,11 +13,11 @@ export function addServe(program: Command): void {
     .action(async (flags: ServeFlags) => (await import('../member/run.js')).runMember(flags))
     .examples([
       [
-        `--name r1 --data /var/lib/rollcall --initial-members ${FOUNDERS} --listen 10.0.0.1 --insecure`,
+        `--name r1 --data-dir /var/lib/rollcall --initial-members ${FOUNDERS} --listen 10.0.0.1 --insecure`,
         'the first of three members on three machines',
       ],
       [
-        '--name r2 --data /var/lib/rollcall --join 10.0.0.1:8656,10.0.0.3:8656 --listen 10.0.0.2 --insecure',
+        '--name r2 --data-dir /var/lib/rollcall --join 10.0.0.1:8656,10.0.0.3:8656 --listen 10.0.0.2 --insecure',
         'joins a running cluster, or takes the place of an r2 whose disk is lost',
       ],
       ['--config r1.yaml', 'the same from a file: a setting a line, named as its flag'],
@@ -37,7 +37,7 @@ export function addMemberFlags(command: Command): Command {
       '--cluster <name>',
       'what the cluster is called: the same at each member (default: rollcall)',
     )
-    .option('--data <dir>', 'data folder of this member; it must survive restarts')
+    .option('--data-dir <dir>', 'data folder of this member; it must survive restarts')
     .option(
       '--initial-members <list>',
       'r1=HOST:PORT,r2=…: the members that start the cluster, by peer address',

@@ -578,7 +578,7 @@ function describeLostTokens(lost: readonly AuditView[]): string {
 const REPEAT_MS = 60_000;
 /** More would not help to find the right one. */
 const REFUSALS_MAX = 3;
-const REFUSALS: ReadonlySet<string> = new Set(['access.login', 'client.refused']);
+const REFUSALS: ReadonlySet<string> = new Set(['access.login_failed', 'client.refused']);
 
 /** None for whoever may not ask members what they remember. */
 async function findRefusals(client: Client, departure: DepartureView): Promise<readonly string[]> {

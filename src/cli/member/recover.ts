@@ -108,7 +108,7 @@ export function describeRecovery(recovery: Recovery, { out, isDryRun, now }: Tel
     ...lines,
     `done: generation ${history.generation} of the cluster is in ${out}, with ${name} as its only member`,
     ...describeBefore(before),
-    `start ${name} as before, with --data ${out}; then the others, each on an empty folder, with ` +
+    `start ${name} as before, with --data-dir ${out}; then the others, each on an empty folder, with ` +
       `--join ${address ?? 'its peer address'}`,
   ];
 }
@@ -178,7 +178,7 @@ function describeRestored(restored: Restored, out: string, isReplacing: boolean)
       ? `it takes the place of ${cluster}: members of before end for good when they hear of it`
       : 'it is a cluster of its own: members of the one that was saved do not hear of it',
     'servers that were registered stay on the roll for a minute from its start, and claim their places when they come back',
-    `start ${self.name} as before, with --data ${out}; then the others, each on an empty folder, with ` +
+    `start ${self.name} as before, with --data-dir ${out}; then the others, each on an empty folder, with ` +
       `--join ${self.peerAddress}`,
   ];
 }

@@ -163,7 +163,10 @@ function stopSignal(logger: MemberLogger, withParent: boolean): AbortSignal {
   const names = endingSignals().filter((name) => name !== 'SIGUSR1');
   onSignals(names, (signal) => {
     if (isAgain()) {
-      logger.warn({ event: 'member.forced', cause: signal }, 'asked again to stop: ends at once');
+      logger.warn(
+        { event: 'member.forced_exit', cause: signal },
+        'asked again to stop: ends at once',
+      );
       process.exit(EXIT.failure);
     }
     controller.abort(signal);
@@ -184,7 +187,7 @@ function remindOfExposure(options: MemberOptions, logger: MemberLogger): void {
   const open = Object.fromEntries(exposed.map((name) => [name, doors[name]!.listen]));
   const remind = () =>
     logger.warn(
-      { event: 'ports.open', open },
+      { event: 'listener.insecure', open },
       'anyone who reaches these ports of a member controls it',
     );
   remind();

@@ -26,7 +26,10 @@ export function startFailure(error: unknown, places: Places): unknown {
     case 'EROFS':
       return failure(`${places.dataDir}: ${message}`, causeOf(code, message)!.hint);
     case 'EBUSY':
-      return failure(message, 'stop it, or give this member a directory of its own with --data');
+      return failure(
+        message,
+        'stop it, or give this member a directory of its own with --data-dir',
+      );
     case 'EACCES':
     case 'EPERM':
     case 'ENOENT':
@@ -51,7 +54,10 @@ export function startFailure(error: unknown, places: Places): unknown {
       );
     case 'WRONG_MEMBER':
     case 'WRONG_CLUSTER':
-      return barred(message, `if ${places.dataDir} is not its directory, name that with --data`);
+      return barred(
+        message,
+        `if ${places.dataDir} is not its directory, name that with --data-dir`,
+      );
     // Said to a newcomer by the cluster, with what helps.
     case 'ID_IN_USE':
     case 'DENIED':
@@ -104,7 +110,7 @@ function listenFailure(text: string, places: Places): Exit {
   );
 }
 
-const NAME_ANOTHER = 'name a folder with --data that this user may write to';
+const NAME_ANOTHER = 'name a folder with --data-dir that this user may write to';
 
 /** Makes the folder when it is not there. Resolves with its whole path. */
 export async function openDataDir(path: string): Promise<string> {

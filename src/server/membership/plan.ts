@@ -57,7 +57,7 @@ export function planAct(cluster: Cluster, action: MemberAction, name: string): P
   }
   if (found.length > 1) return planBesides(cluster, action, found.at(-1)!);
   if (action === 'remove') return planRemoval(cluster, member);
-  return action === 'lead' ? planLead(cluster, member) : planPromotion(cluster, member);
+  return action === 'transfer-leader' ? planLead(cluster, member) : planPromotion(cluster, member);
 }
 
 /** While a newcomer is to replace the voter of its name. One that has gone would be waited for in vain. */
@@ -80,7 +80,7 @@ function planAdd(cluster: Cluster, name: string, found: readonly ConfiguredMembe
   }
   const member = cluster.newcomer(name);
   if (member !== undefined) return planLearner(cluster, member);
-  const start = `rollcall serve --name ${name} --data DIR --join ${addressesOf(cluster)}`;
+  const start = `rollcall serve --name ${name} --data-dir DIR --join ${addressesOf(cluster)}`;
   return refused(
     'INVALID_ARGUMENT',
     `no process waits to join as ${name}: start it first, on an empty directory, with \`${start}\``,

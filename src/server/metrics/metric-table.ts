@@ -251,7 +251,7 @@ function plainRows(type: MetricRow['type'], plain: Plain): Table {
 
 function sharedRow(help: string, side: 'used' | 'limit'): MetricRow {
   const values = ({ shared }: Reading) =>
-    Object.entries(shared).map(([what, one]) => ({ value: one[side], labels: { what } }));
+    Object.entries(shared).map(([what, one]) => ({ value: one[side], labels: { resource: what } }));
   return { type: 'gauge', help, values };
 }
 

@@ -191,7 +191,7 @@ function registerDoors(registry: Registry) {
   const doors = new Map<string, () => DoorReading>();
   const gauge = (name: string, help: string, read: (of: DoorReading) => number): void => {
     const values = () =>
-      [...doors].map(([door, look]) => ({ value: read(look()), labels: { door } }));
+      [...doors].map(([door, look]) => ({ value: read(look()), labels: { protocol: door } }));
     register(registry, { name, help, type: 'gauge', values });
   };
   gauge('rollcall_listener_connections', 'Connections through one door.', (of) => of.connections);
@@ -200,7 +200,7 @@ function registerDoors(registry: Registry) {
     'Watches that clients of one door have set.',
     (of) => of.watches,
   );
-  const labels = { labelNames: ['door'], registers: [registry] };
+  const labels = { labelNames: ['protocol'], registers: [registry] };
   const what = 'of clients without TLS, which `--tls require` would refuse';
   const open = {
     name: 'rollcall_listener_plaintext_connections',
@@ -217,9 +217,9 @@ function registerDoors(registry: Registry) {
     door: (name: string, read: () => DoorReading): void => void doors.set(name, read),
     /** A client came through this door without TLS. */
     plaintext: (door: string, connection: Closing): void => {
-      plainSoFar.inc({ door });
-      plain.inc({ door });
-      connection.once('close', () => plain.dec({ door }));
+      plainSoFar.inc({ protocol: door });
+      plain.inc({ protocol: door });
+      connection.once('close', () => plain.dec({ protocol: door }));
     },
   };
 }

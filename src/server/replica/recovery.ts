@@ -83,10 +83,10 @@ function refuseLostVote({ damage, hardStateIntact }: RecoveredLog): void {
 
 function report(logger: Logger, { damage, cutBytes }: RecoveredLog): void {
   if (cutBytes > 0)
-    logger.warn({ event: 'log.cut', bytes: cutBytes }, 'cut a torn, never acknowledged tail');
+    logger.warn({ event: 'log.truncated', bytes: cutBytes }, 'cut a torn, never acknowledged tail');
   if (damage !== undefined)
     logger.error(
-      { event: 'quarantine.began', reason: damage },
+      { event: 'quarantine.started', reason: damage },
       'in quarantine: what was damaged is set aside, and until the state is refetched from the ' +
         'leader this member neither votes nor serves',
     );

@@ -53,7 +53,7 @@ async function planMembers(folder) {
     const [client, peer, http] = ports.slice(i * 3, i * 3 + 3);
     const flags = {
       '--name': name,
-      '--data': join(folder, name),
+      '--data-dir': join(folder, name),
       '--initial-members': founders,
       '--client-port': client,
       '--peer-port': peer,

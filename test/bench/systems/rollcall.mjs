@@ -48,7 +48,7 @@ async function planMembers(folder, reached) {
 function planMember({ folder, name, ports: [client, peer, http, zooKeeperPort], way }) {
   const flags = {
     '--name': name,
-    '--data': join(folder, name),
+    '--data-dir': join(folder, name),
     '--client-port': client,
     '--peer-port': peer,
     '--http-port': http,

@@ -42,7 +42,7 @@ test('the unit lets a member write its backups, and tmpfiles make the folder', a
   const [client, peer, http] = await freePorts(3);
   const ports = ['--client-port', `${client}`, '--peer-port', `${peer}`, '--http-port', `${http}`];
   const member = ['--name', 'r1', '--initial-members', `r1=127.0.0.1:${peer}`, ...ports];
-  const command = [process.execPath, MAIN, 'serve', '--data', '/var/lib/rollcall', ...member];
+  const command = [process.execPath, MAIN, 'serve', '--data-dir', '/var/lib/rollcall', ...member];
   const { stdout, stderr } = spawnSync('unshare', ['-m', 'sh', '-c', SCRIPT, 'sh', ...command], {
     env: { ...process.env, MADE: made, WRITABLE: writable, ROLLCALL_BACKUP_DIR: dir },
     encoding: 'utf8',

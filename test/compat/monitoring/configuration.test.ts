@@ -126,7 +126,7 @@ test('the collector reads from the log what members write there', () => {
   const logger = new URL('../../../dist/cli/member/logger.js', import.meta.url);
   const program = `
     import { createLogger } from '${logger}';
-    createLogger({ name: 'r1', logLevel: 'info' }).warn({ event: 'ports.open' }, 'text');
+    createLogger({ name: 'r1', logLevel: 'info' }).warn({ event: 'listener.insecure' }, 'text');
   `;
   const { stderr } = spawnSync(process.execPath, ['--input-type=module', '--eval', program]);
   const written = Object.keys(JSON.parse(String(stderr)));

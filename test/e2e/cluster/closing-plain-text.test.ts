@@ -60,7 +60,7 @@ test('member by member, from accept over prefer to require', async () => {
         secureContext,
       });
       return Number(
-        /^rollcall_listener_plaintext_connections\{door="client"\} (\d+)/m.exec(
+        /^rollcall_listener_plaintext_connections\{protocol="client"\} (\d+)/m.exec(
           await answer.text(),
         )?.[1],
       );

@@ -172,7 +172,7 @@ test(
     const data = join(disk.path, 'data');
     const [port] = await freePorts(1);
     const founders = `r1=127.0.0.1:${port}`;
-    const serve = ['serve', '--name', 'r1', '--data', data, '--initial-members', founders];
+    const serve = ['serve', '--name', 'r1', '--data-dir', data, '--initial-members', founders];
     const { err } = await processes.run(...serve);
     expect(err).toContain(CAUSES.readOnlyDisk.hint);
     expect(err).not.toContain(CAUSES.noRight.hint);

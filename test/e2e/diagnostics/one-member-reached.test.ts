@@ -29,7 +29,7 @@ beforeAll(async () => {
   const founders = NAMES.map((name) => `${name}=${MEMBERS[name]}:8656`).join(',');
   for (const name of NAMES) {
     hosts.add(name, `${MEMBERS[name]}/24`);
-    const place = ['--data', join(folder, name), '--listen', MEMBERS[name], '--insecure'];
+    const place = ['--data-dir', join(folder, name), '--listen', MEMBERS[name], '--insecure'];
     const founding = ['serve', '--name', name, '--initial-members', founders];
     members.set(name, hosts.run(name, MAIN, ...founding, ...place));
   }

@@ -51,7 +51,7 @@ const WORLDS: readonly MadeWorld[] = [
       withAsked: NAMES,
       running: NAMES,
     },
-    ...{ make: () => beside('members', 'lead', 'r1'), undo: () => {} },
+    ...{ make: () => beside('members', 'transfer-leader', 'r1'), undo: () => {} },
   },
   {
     ...{ name: 'r3 hangs', hasQuorum: true, withAsked: ['r1', 'r2'], running: ['r1', 'r2'] },
@@ -87,7 +87,7 @@ beforeAll(async () => {
   const founders = NAMES.map((name) => `${name}=${MEMBERS[name]}:8656`).join(',');
   for (const name of NAMES) {
     hosts.add(name, `${MEMBERS[name]}/24`);
-    const place = ['--data', join(folder, name), '--listen', MEMBERS[name], '--insecure'];
+    const place = ['--data-dir', join(folder, name), '--listen', MEMBERS[name], '--insecure'];
     const founding = ['serve', '--name', name, '--initial-members', founders];
     members.set(name, hosts.run(name, MAIN, ...founding, ...place));
   }

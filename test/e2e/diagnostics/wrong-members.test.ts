@@ -35,7 +35,15 @@ async function flagsFor(cluster: TestCluster, name: string, data: string, peerPo
   const own = `${name}=127.0.0.1:${peerPort ?? peer}`;
   const others = members.filter((member) => !member.startsWith(`${name}=`));
   const ports = ['--client-port', `${client}`, '--http-port', `${http}`];
-  return ['--name', name, '--data', data, '--initial-members', [own, ...others].join(), ...ports];
+  return [
+    '--name',
+    name,
+    '--data-dir',
+    data,
+    '--initial-members',
+    [own, ...others].join(),
+    ...ports,
+  ];
 }
 
 test('a copy of a folder is no other member, and the folder it was copied from is left alone', async () => {
@@ -50,13 +58,13 @@ test('a copy of a folder is no other member, and the folder it was copied from i
     const { code, err } = await run(...command, ...flags).ended;
     expect(code, err).toBe(4);
     expect(stable(exitMessage(err))).toMatchSnapshot(command.join(' '));
-    expect(err).toContain('--data');
+    expect(err).toContain('--data-dir');
   }
   const twin = await run('serve', ...(await flagsFor(cluster, 'r1', copy))).ended;
   expect(twin.code, twin.err).toBe(4);
   expect(stable(exitMessage(twin.err))).toMatchInlineSnapshot(`
     "error: WRONG_MEMBER: another process is r1 already, and answers at 127.0.0.1:<port>
-      hint: if <tmp>/copy is not its directory, name that with --data"
+      hint: if <tmp>/copy is not its directory, name that with --data-dir"
   `);
   expect((await statusOf(cluster)).code).toBe(0);
 });
@@ -142,7 +150,7 @@ test('a member on an older copy of its folder is refilled before it counts again
 });
 
 test('a forgotten --listen does not pass a check; one that is meant does', async () => {
-  const args = ['config', 'check', '--name', 'r1', '--data', '/tmp/rollcall-none'];
+  const args = ['config', 'check', '--name', 'r1', '--data-dir', '/tmp/rollcall-none'];
   const members = ['--initial-members', 'r1=10.0.0.1:8656,r2=10.0.0.2:8656,r3=10.0.0.3:8656'];
   const { code, err } = await run(...args, ...members).ended;
   expect(code).toBe(1);

@@ -51,7 +51,7 @@ beforeAll(() => {
   hosts = new Hosts();
   hosts.add('r1', `${MEMBER}/24`);
   const founding = ['serve', '--name', 'r1', '--initial-members', `r1=${MEMBER}:8656`];
-  hosts.run('r1', MAIN, ...founding, '--data', folder, '--listen', MEMBER, '--insecure');
+  hosts.run('r1', MAIN, ...founding, '--data-dir', folder, '--listen', MEMBER, '--insecure');
   for (const [i, machine] of CASES.flatMap(machinesOf).entries()) {
     hosts.add(machine, `10.76.0.${10 + i}/24`);
     owners.watch(machine, hosts.nameOf(machine));

@@ -30,7 +30,7 @@ beforeAll(() => {
   const founders = NAMES.map(([name, address]) => `${name}=${address}:8656`).join(',');
   for (const [i, [name, address]] of NAMES.entries()) {
     hosts.add(name, `${address}/24`, `fd77::${i + 1}/64`);
-    const place = ['--data', join(folder, name), '--listen', '::', '--insecure'];
+    const place = ['--data-dir', join(folder, name), '--listen', '::', '--insecure'];
     hosts.run(name, MAIN, 'serve', '--name', name, '--initial-members', founders, ...place);
   }
   hosts.add('app', '10.77.0.4/24');

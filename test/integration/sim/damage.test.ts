@@ -60,7 +60,7 @@ for (const [name, damage, tuning] of [
     await cluster.until('it is up', () => sim.isUp);
     expect(roleOf(sim)).toBe('quarantined');
     expect(cluster.said.filter(({ member }) => member === sim.name)).toMatchObject([
-      { fields: { event: 'quarantine.began' } },
+      { fields: { event: 'quarantine.started' } },
     ]);
     expect(await cluster.ask(sim)).toMatchObject({ code: 'UNAVAILABLE', outcome: 'not-applied' });
     await cluster.untilEqual();
@@ -151,7 +151,9 @@ test(`${SEEDS} seeds of damage lose nothing`, async () => {
       sim.start();
       await cluster.write(random.below(60));
       await cluster.untilEqual();
-      quarantines = cluster.said.filter(({ fields }) => fields.event === 'quarantine.began').length;
+      quarantines = cluster.said.filter(
+        ({ fields }) => fields.event === 'quarantine.started',
+      ).length;
     }
     expect([seed, cluster.problems, quarantines]).toEqual([seed, [], 4]);
     expect(cluster.acknowledged.length).toBeGreaterThan(100);

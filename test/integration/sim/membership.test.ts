@@ -35,7 +35,7 @@ function join(cluster: DamagedCluster, { id, name }: SimMember): () => boolean {
 /** An operator's, until it is done. */
 async function act(
   cluster: DamagedCluster,
-  action: 'promote' | 'remove' | 'lead',
+  action: 'promote' | 'remove' | 'transfer-leader',
   name: string,
 ): Promise<void> {
   let isDone = false;
@@ -116,7 +116,7 @@ test('a voter that was away when a member joined follows it, and votes for it (R
   await act(cluster, 'promote', 'r4');
   expect(votersOf(cluster)).toHaveLength(4);
   await cluster.write(20);
-  await act(cluster, 'lead', 'r1');
+  await act(cluster, 'transfer-leader', 'r1');
   await cluster.until('r1 leads', () => cluster.leader === r1);
   // Three of the four must agree, and r4 alone may lead: nobody else is up to date and well.
   r1.stop('kill');

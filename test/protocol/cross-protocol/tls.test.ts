@@ -210,7 +210,7 @@ describe('the port for metrics and health', () => {
     const { address } = await open(openHttpDoor, 'accept');
     const plaintext = async () => {
       const text = await member.member.metrics.registry.metrics();
-      return lineOf(text, 'rollcall_listener_plaintext_connections_total{door="http"}');
+      return lineOf(text, 'rollcall_listener_plaintext_connections_total{protocol="http"}');
     };
     const before = Number((await plaintext())?.split(' ')[1] ?? 0);
     await ask(address, '/livez', false);

@@ -50,9 +50,9 @@ it('requests by type and result, connections and watches', async () => {
     'rollcall_requests_total{method="ZooKeeper/exists",code="NO_NODE"} 1',
   ]);
   expect(await read('rollcall_listener_connections')).toEqual([
-    'rollcall_listener_connections{door="zookeeper"} 1',
+    'rollcall_listener_connections{protocol="zookeeper"} 1',
   ]);
-  const watches = (count: number) => [`rollcall_listener_watches{door="zookeeper"} ${count}`];
+  const watches = (count: number) => [`rollcall_listener_watches{protocol="zookeeper"} ${count}`];
   expect(await read('rollcall_listener_watches')).toEqual(watches(3));
   talk.ask(set('/a', ''));
   expect(await talk.event()).toBe('dataChanged /a');

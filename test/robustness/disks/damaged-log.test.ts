@@ -26,7 +26,7 @@ test('C10: a member with a damaged log is refilled while the others serve', asyn
 
   cluster.start(damaged.name);
   await cluster.untilReady(damaged.name);
-  expect(logEvents(cluster.member(damaged.name).log)).toContain('quarantine.began');
+  expect(logEvents(cluster.member(damaged.name).log)).toContain('quarantine.started');
   expect(existsSync(join(damaged.dataDir, 'quarantine.json'))).toBe(false);
   expect(readdirSync(damaged.dataDir).some((file) => file.startsWith('damaged-log-'))).toBe(true);
   const role = () => roleOf(client, damaged.name);

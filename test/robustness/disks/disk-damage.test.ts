@@ -73,7 +73,7 @@ test.each<Cut>([
       else edit(last, (all) => all.fill(0, at));
     });
     await cluster.untilReady(victim.name);
-    expect(logEvents(cluster.member(victim.name).log)).toContain('log.cut');
+    expect(logEvents(cluster.member(victim.name).log)).toContain('log.truncated');
     await proveNothingLost(rig);
   },
   60_000,

@@ -71,7 +71,7 @@ test.for(FAILURES)(
     await untilWritten(rig.load, 50);
     shared.start(name);
     await shared.untilReady(name);
-    expect(logEvents(shared.member(name).log)).not.toContain('quarantine.began');
+    expect(logEvents(shared.member(name).log)).not.toContain('quarantine.started');
     await proveNothingLost(rig);
   },
 );
@@ -127,7 +127,7 @@ test('C8: power lost under every member: what was acknowledged was on the disks'
   disk.powerOn();
   await rig.cluster.startAll();
   for (const name of names)
-    expect(logEvents(rig.cluster.member(name).log)).not.toContain('quarantine.began');
+    expect(logEvents(rig.cluster.member(name).log)).not.toContain('quarantine.started');
   await proveNothingLost(rig);
 });
 

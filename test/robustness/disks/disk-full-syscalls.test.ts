@@ -46,6 +46,6 @@ test('C4: no room for a checkpoint: the member stops and comes back with the sta
   await untilWritten(load, 100);
   cluster.start(name);
   await cluster.untilReady(name);
-  expect(logEvents(cluster.member(name).log)).not.toContain('quarantine.began');
+  expect(logEvents(cluster.member(name).log)).not.toContain('quarantine.started');
   await proveNothingLost(rig);
 });

@@ -91,7 +91,7 @@ test.each<Flip>([
     await cluster.kill(victim.name);
     damage(newest()!);
     const log = await startsWell();
-    if (isQuarantined) expect(logEvents(log)).toContain('quarantine.began');
+    if (isQuarantined) expect(logEvents(log)).toContain('quarantine.started');
   },
   60_000,
 );
@@ -107,7 +107,7 @@ test('C15: segments that were to be removed and are still there: dropped at the 
   await untilWritten(rig.load, 100);
   await cluster.kill(victim.name);
   copyFileSync(kept, old);
-  expect(logEvents(await startsWell())).not.toContain('quarantine.began');
+  expect(logEvents(await startsWell())).not.toContain('quarantine.started');
   expect(existsSync(old)).toBe(false);
 });
 
@@ -137,7 +137,7 @@ test('C19: the same record damaged on a majority: the cluster halts, says so, an
     await until(() => records(name, 'quarantine.halted').some(isTwoOfThree), `${name} says it`);
   // The reason names the segment and the offset.
   for (const name of ['r1', 'r2'])
-    expect(records(name, 'quarantine.began')[0]?.reason).toMatch(/\b1\b.*\b\d+/);
+    expect(records(name, 'quarantine.started')[0]?.reason).toMatch(/\b1\b.*\b\d+/);
   const attempt = client.create('/after', '', { timeoutMs: 1_000 });
   await expect(attempt).rejects.toThrow();
   for (const { dataDir } of own.members.slice(0, 2))

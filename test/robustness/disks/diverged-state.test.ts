@@ -44,7 +44,7 @@ test('C11: a row and its digest changed together: found, fenced, refetched, serv
   await load.stop();
   expect(load.failures).toEqual([]);
   expect(cluster.member(member.name).pid).toBe(pid);
-  expect(logEvents(log())).toContain('quarantine.began');
+  expect(logEvents(log())).toContain('quarantine.started');
   expect(existsSync(join(member.dataDir, 'quarantine.json'))).toBe(false);
   expect(
     readdirSync(member.dataDir).filter((file) => file.startsWith('damaged-state-')),

@@ -94,7 +94,7 @@ async function startAll(hosts: Hosts, directory: string): Promise<Program> {
   const founders = Object.entries(MEMBERS).map(([name, address]) => `${name}=${address}:8656`);
   for (const [name, address] of Object.entries(MEMBERS)) {
     const identity = ['--name', name, '--initial-members', founders.join()];
-    const place = ['--data', join(directory, name), '--listen', address, '--insecure'];
+    const place = ['--data-dir', join(directory, name), '--listen', address, '--insecure'];
     const adapters = ['--dns', '--eureka', '--consul', '--consul-checks', '10.81.0.0/24'];
     hosts.run(name, MAIN, 'serve', ...identity, ...place, ...adapters);
   }

@@ -16,7 +16,7 @@ async function isKeptOut(cluster: TestCluster, env: NodeJS.ProcessEnv, why: RegE
   const ports = ['--client-port', `${client}`, '--peer-port', `${peer}`, '--http-port', `${http}`];
   const via = `127.0.0.1:${cluster.member('r1').peerPort}`;
   const data = join(cluster.folder, `stranger-${peer}`);
-  const args = ['serve', '--name', 'r4', '--data', data, '--join', via, ...ports];
+  const args = ['serve', '--name', 'r4', '--data-dir', data, '--join', via, ...ports];
   const stranger = new Process(args, { ...process.env, ...env });
   onTestFinished(async () => {
     stranger.kill('SIGKILL');

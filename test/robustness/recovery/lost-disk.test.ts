@@ -99,12 +99,12 @@ test('an emptied disk is replaced by one command: three voters again, nothing lo
   const [own, peer, http] = await freePorts(3);
   const ports = ['--client-port', `${own}`, '--peer-port', `${peer}`, '--http-port', `${http}`];
   const via = `127.0.0.1:${cluster.member('r1').peerPort}`;
-  const serve = ['serve', '--name', 'r2', '--data', present, '--join', via, ...ports];
+  const serve = ['serve', '--name', 'r2', '--data-dir', present, '--join', via, ...ports];
   const twin = await commands(cluster).run(...serve);
   expect(twin).toMatchObject({ code: 4 });
   expect(stable(exitMessage(twin.err))).toMatchInlineSnapshot(`
     "error: WRONG_MEMBER: another process is r2 already, and answers at 127.0.0.1:<port>
-      hint: if <tmp>/present is not its directory, name that with --data"
+      hint: if <tmp>/present is not its directory, name that with --data-dir"
   `);
 }, 120_000);
 
@@ -148,7 +148,7 @@ test('a member that an operator removed stays out until it is added again', asyn
   await cluster.untilReady('r3');
   await untilVoters(client, 3);
 
-  const lead = await processes.run('members', 'lead', 'r3', '--timeout', '9s');
+  const lead = await processes.run('members', 'transfer-leader', 'r3', '--timeout', '9s');
   expect(lead).toMatchObject({ code: 0 });
   expect(await cluster.untilLeader()).toBe('r3');
   expect(await processes.run('members', 'remove', 'r3')).toMatchObject({ code: 0 });

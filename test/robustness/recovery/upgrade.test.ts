@@ -71,7 +71,7 @@ test('H11, H12 members are upgraded one by one, go back, and cannot once the ope
     const leader = await rig.untilLeader();
     await upgrader.exchange(one, TOMORROW);
     // It leads members of the older build, and crashes.
-    await upgrader.run('members', 'lead', one);
+    await upgrader.run('members', 'transfer-leader', one);
     await upgrader.exchange(leader, TOMORROW);
     await upgrader.crashInto(one, TOMORROW);
     await upgrader.exchange(two, TOMORROW);

@@ -90,7 +90,7 @@ test('a state in which one row and the digest beside it were changed together', 
   // The damaged one is shown until its successor serves.
   const hasSuccessor = () => coreOf(member) !== damaged;
   await until(() => hasSuccessor() && !member.service.status().isQuarantined);
-  expect(countLogged(cluster, config.name, 'quarantine.began')).toBeGreaterThan(0);
+  expect(countLogged(cluster, config.name, 'quarantine.started')).toBeGreaterThan(0);
   expect(ownData()).toEqual(coreOf(other).tree.get(path)!.data);
   expect(listens).toEqual(['127.0.0.1:0', '127.0.0.1:1']);
   expect(readdirSync(config.dataDir).filter((file) => file === `damaged-${name}`)).toHaveLength(1);
@@ -128,7 +128,7 @@ async function comesBack(cluster: Cluster, config: MemberConfig): Promise<void> 
   await write(others[0]!, '/meanwhile');
   const again = await startMember(config);
   running.set(config.name, again);
-  expect(countLogged(cluster, config.name, 'quarantine.began')).toBe(1);
+  expect(countLogged(cluster, config.name, 'quarantine.started')).toBe(1);
   await until(() => !again.service.status().isQuarantined);
   expect(existsSync(join(config.dataDir, 'quarantine.json'))).toBe(false);
   expect(readdirSync(config.dataDir).some((file) => file.startsWith('damaged-'))).toBe(true);

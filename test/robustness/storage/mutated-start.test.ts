@@ -38,7 +38,7 @@ function problem(start: Start): string | undefined {
   if (start.bad !== undefined) return start.bad;
   const isShort = start.kind === 'whole' && start.index < LAST_INDEX;
   // What looks torn is cut, and that is said; nothing else may be missing.
-  if (isShort && !start.reason.includes('log.cut'))
+  if (isShort && !start.reason.includes('log.truncated'))
     return `nothing said, and it ends at ${start.index}`;
   return start.kind !== 'whole' && start.reason === '' ? 'no reason' : undefined;
 }

@@ -47,7 +47,7 @@ function problemsOf(cluster: DamagedCluster): string[] {
 
 /** Quarantines, refusals to start, and ends of processes: somebody saw it. */
 function findingsOf({ said, world }: DamagedCluster): number {
-  const quarantines = said.filter(({ fields }) => fields.event === 'quarantine.began').length;
+  const quarantines = said.filter(({ fields }) => fields.event === 'quarantine.started').length;
   const counted = (what: string) => world.counts.get(`disk: ${what}`) ?? 0;
   return quarantines + counted('refused to start') + counted('stopped by an error');
 }
@@ -123,7 +123,7 @@ test('one entry that is bad on a majority halts the cluster, which says where an
   for (const sim of bad) {
     const said = cluster.said.filter(({ member }) => member === sim.name);
     expect(said).toMatchObject([
-      { fields: { event: 'quarantine.began' } },
+      { fields: { event: 'quarantine.started' } },
       {
         fields: {
           event: 'quarantine.halted',

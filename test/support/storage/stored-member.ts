@@ -131,7 +131,7 @@ async function recover(storage: MemberStorage, stored: Stored): Promise<Start> {
   const replayed = replay(tree, recovered.runs, meta.index);
   const isReplayedBad = tree.digest() !== stored.digests[tree.revision];
   // Only what looks torn may take the last vote with it; the one before stands then.
-  const votes = said.some((text) => text.includes('log.cut'))
+  const votes = said.some((text) => text.includes('log.truncated'))
     ? stored.votes
     : stored.votes.slice(-1);
   const isKnownVote = votes.some(isSame(recovered.hardState));

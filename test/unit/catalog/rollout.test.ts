@@ -143,7 +143,7 @@ test('the baseline of many identities with extreme values fits in the settings',
     usual: updateBaseline(START.usual, reportsOf(sides), 1_000),
   });
   expect(settingsProblem({ ...NO_SETTINGS, fields })).toBeUndefined();
-  expect(fields['rollout.usual']!.length).toBeLessThan(4_096);
+  expect(fields['rollout.baseline']!.length).toBeLessThan(4_096);
 });
 
 test('where it stands is read from the settings as it was written, and is over when another split was set by hand', () => {

@@ -7,7 +7,10 @@ const shown = program.commands.map((command) => command.name());
 
 it.each([
   ['member remove r2 --dry-run', 'members remove r2 --dry-run'],
-  ['--endpoints member:1 member lead r2', '--endpoints member:1 members lead r2'],
+  [
+    '--endpoints member:1 member transfer-leader r2',
+    '--endpoints member:1 members transfer-leader r2',
+  ],
   ['session show 0x14c -o json', 'sessions show 0x14c -o json'],
   ['service set web --expect 3', 'services set web --expect 3'],
   ['callers web --limit 3', 'services callers web --limit 3'],

@@ -141,7 +141,7 @@ test('a learner that lags does not vote, nor lead; an unknown name is told with 
   const given = { voters: members('r1', 'r2', 'r3'), learners: members('r4') };
   const lagging = cluster({ ...given, behind: ['r4-1'] });
   expect(planAct(lagging, 'promote', 'r4')).toMatchObject({ code: 'BEHIND' });
-  expect(planAct(lagging, 'lead', 'r4')).toMatchObject({ code: 'INVALID_ARGUMENT' });
+  expect(planAct(lagging, 'transfer-leader', 'r4')).toMatchObject({ code: 'INVALID_ARGUMENT' });
   expect(planAct(lagging, 'remove', 'r7')).toMatchObject({
     text: mentioning('r7', 'r1, r2, r3, r4'),
   });

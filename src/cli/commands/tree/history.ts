@@ -24,12 +24,12 @@ import { makeParents, writtenBy } from './write.js';
 
 interface HistoryOptions extends Flags {
   /** true: all of them. */
-  readonly forget?: number | true;
+  readonly purge?: number | true;
 }
 
 const HELP = `
 A value is kept if it stood for ten seconds, or if somebody else replaced it: the last 20 values of a node, up to 256 KiB.
-Values of ephemeral, sequential and ttl nodes, and of services, are not kept. --forget does not erase the present value:
+Values of ephemeral, sequential and ttl nodes, and of services, are not kept. --purge does not erase the present value:
 change a secret first. Erased values stay in backups, and in the logs of members for a while: so replace a secret that leaked.`;
 
 export function addHistory(group: Command): void {
@@ -40,11 +40,11 @@ export function addHistory(group: Command): void {
     )
     .argument('<path>', 'the node, or where it was', parsePath)
     .option(
-      '--forget [revision]',
+      '--purge [revision]',
       'erase earlier values: that of this revision, or all',
       parseRevision,
     )
-    .option('--reason <text>', `of --forget; ${REASON}`)
+    .option('--reason <text>', `of --purge; ${REASON}`)
     .output('wide')
     .quickAction(runHistory)
     .examples([
@@ -52,7 +52,7 @@ export function addHistory(group: Command): void {
       ['/config/limits -o wide', 'also who ended each, and why'],
       ['rollcall tree diff /config/limits 5312', 'what changed since the value of that revision'],
       ['rollcall tree restore /config/limits 5312', 'that value again'],
-      ['/config/key --forget --reason leaked', 'the key that stands there stays'],
+      ['/config/key --purge --reason leaked', 'the key that stands there stays'],
     ])
     .addHelpText('after', HELP);
 }
@@ -79,8 +79,8 @@ function describeEnd(end: NodeVersion['end'], now: number): string {
 }
 
 async function runHistory(client: Client, path: string, options: HistoryOptions): Promise<void> {
-  const { forget, output } = options;
-  if (forget !== undefined) return forgetValues(client, path, options);
+  const { purge, output } = options;
+  if (purge !== undefined) return forgetValues(client, path, options);
   const values = await valuesAt(client, path);
   await printRows(values, output, { row: valueRow, columns: columns(Date.now()), wide: WIDE });
 }
@@ -106,9 +106,9 @@ function valueRow(value: NodeVersion): object {
 async function forgetValues(
   client: Client,
   path: string,
-  { forget, reason }: Pick<HistoryOptions, 'forget' | 'reason'>,
+  { purge, reason }: Pick<HistoryOptions, 'purge' | 'reason'>,
 ): Promise<void> {
-  const value = forget === true ? undefined : forget;
+  const value = purge === true ? undefined : purge;
   try {
     const { values, revision } = await client.admin.forget(path, { value, reason });
     printText(`${path}: ${count(values, 'earlier value')} erased, revision ${revision}`);

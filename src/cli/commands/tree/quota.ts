@@ -15,7 +15,7 @@ import { nodesBelow } from '../../walk.js';
 type QuotaOptions = Flags & {
   readonly nodes?: number;
   readonly bytes?: number;
-  readonly lift?: true;
+  readonly remove?: true;
 };
 
 const COLUMNS: readonly Column<QuotaView>[] = [
@@ -30,11 +30,11 @@ export function addQuota(group: Command): void {
     .argument('[path]', 'the root of the subtree', parsePath)
     .option('--nodes <n>', 'at most this many nodes, the root included', parseCount)
     .option('--bytes <size>', 'at most this much data: 64K, 10M', parseSizeOption)
-    .addOption(new Option('--lift', 'remove the quota').conflicts(['nodes', 'bytes']))
+    .addOption(new Option('--remove', 'remove the quota').conflicts(['nodes', 'bytes']))
     .output()
     .quickAction(async (client, path: string | undefined, options: QuotaOptions) => {
-      const { nodes, bytes, lift, output } = options;
-      const changes = lift === true || nodes !== undefined || bytes !== undefined;
+      const { nodes, bytes, remove, output } = options;
+      const changes = remove === true || nodes !== undefined || bytes !== undefined;
       if (changes && path === undefined)
         throw new UsageError('a PATH is missing', 'name the subtree whose quota to change');
       if (changes) return changeQuota(client, path!, options);
@@ -46,7 +46,7 @@ export function addQuota(group: Command): void {
     .examples([
       ['', 'all quotas, and how much of each is used'],
       ['/teams/a --nodes 1000 --bytes 10M', 'limits that you do not name stay as they are'],
-      ['/teams/a --lift', 'no limit any more'],
+      ['/teams/a --remove', 'no limit any more'],
     ]);
 }
 
@@ -61,7 +61,7 @@ async function readQuotas(client: Client, path: string | undefined): Promise<rea
 async function changeQuota(client: Client, path: string, options: QuotaOptions): Promise<void> {
   const quotas = await client.admin.quotas();
   const before = quotas.find((quota) => quota.path === path);
-  if (options.lift) {
+  if (options.remove) {
     if (before === undefined) throw noQuota(quotas, path);
     const revision = await client.admin.setQuota(path, {});
     printText(`${path} has no quota any more, revision ${revision}`);

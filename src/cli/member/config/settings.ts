@@ -99,7 +99,7 @@ const settingsOf = ({ name: door, settings = [] }: Door) =>
 const SETTINGS: Readonly<Record<string, v.GenericSchema>> = {
   name: text((name) => MEMBER_NAME.test(name), NAME_RULE),
   cluster: text(isClusterName, 'must be small letters, digits and dashes, at most 63'),
-  data: FOLDER,
+  'data-dir': FOLDER,
   'initial-members': v.pipe(
     v.custom<string | Record<string, unknown>>(isTextOrMap, 'must be members with their HOST:PORT'),
     v.rawTransform<string | Record<string, unknown>, readonly InitialMember[]>(
@@ -154,7 +154,7 @@ const SETTINGS: Readonly<Record<string, v.GenericSchema>> = {
 interface Settings extends TrustSettings {
   readonly name: string;
   readonly cluster: string;
-  readonly data: string;
+  readonly 'data-dir': string;
   readonly 'initial-members': readonly InitialMember[];
   readonly join: readonly string[] | undefined;
   readonly listen: string;
@@ -191,7 +191,7 @@ const DEFAULTS: Readonly<Record<string, unknown>> = {
   'log-level': 'info',
 };
 
-const REQUIRED: readonly string[] = ['name', 'data', 'initial-members'];
+const REQUIRED: readonly string[] = ['name', 'data-dir', 'initial-members'];
 
 export interface GivenSetting {
   /** As typed as its source is: text from flags, numbers and truth values from a file. */
@@ -346,7 +346,7 @@ function placeMember(
   return {
     name: settings.name,
     cluster: settings.cluster,
-    dataDir: resolve(settings.data),
+    dataDir: resolve(settings['data-dir']),
     initialMembers: founder(settings) === undefined ? [] : settings['initial-members'],
     joinVia: others(settings.join, self),
     doors: Object.fromEntries(

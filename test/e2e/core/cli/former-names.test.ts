@@ -8,6 +8,6 @@ const run = (...line: string[]) =>
   execFileSync(process.execPath, [main, ...line], { encoding: 'utf8' });
 
 it('help and Tab know an old name', () => {
-  expect(run('member', 'lead', '--help')).toContain('rollcall members lead');
+  expect(run('member', 'transfer-leader', '--help')).toContain('rollcall members transfer-leader');
   expect(run('__complete', '--', 'service', 's')).toMatch(/^set\t.*\nshow\t|^show\t.*\nset\t/);
 });

@@ -123,7 +123,7 @@ test('a named folder is kept, and the cluster comes back from it', async () => {
   const folder = temporaryFolder();
   const base = String(await freeBasePort());
   for (let i = 0; i < 2; i++) {
-    const dev = start(folder, 'dev', '--members', '1', '--base-port', base, '--data', 'kept');
+    const dev = start(folder, 'dev', '--members', '1', '--base-port', base, '--data-dir', 'kept');
     await dev.until(readyLine);
     dev.kill('SIGTERM');
     expect((await dev.ended).code).toBe(0);
@@ -134,7 +134,7 @@ test('a named folder is kept, and the cluster comes back from it', async () => {
 test('dev grows from one member to three in the same folder, and says that it does not shrink', async () => {
   const folder = temporaryFolder();
   const base = await freeBasePort();
-  const place = ['--base-port', String(base), '--data', 'kept'];
+  const place = ['--base-port', String(base), '--data-dir', 'kept'];
   const alone = start(folder, 'dev', '--members', '1', ...place);
   await alone.until(readyLine);
   const client = connect(`127.0.0.1:${base}`);
@@ -156,7 +156,7 @@ test('dev grows from one member to three in the same folder, and says that it do
   expect(code).toBe(2);
   expect(stable(err)).toMatchInlineSnapshot(`
     "error: kept holds a cluster of 3 members
-      hint: --members 3, or another folder with --data"
+      hint: --members 3, or another folder with --data-dir"
   `);
 });
 
@@ -179,10 +179,11 @@ test.each(['dev', 'demo'])(
     const folder = temporaryFolder();
     const base = String(await freeBasePort());
     const data = '/proc/rollcall/data';
-    const { code, err } = await start(folder, command, '--base-port', base, '--data', data).ended;
+    const { code, err } = await start(folder, command, '--base-port', base, '--data-dir', data)
+      .ended;
     expect(code).toBe(1);
     expect(err).toContain(data);
-    expect(err).toContain('--data');
+    expect(err).toContain('--data-dir');
     expect(err).not.toMatch(/^\s+at /m);
   },
   20_000,
@@ -193,11 +194,11 @@ test('dev ends when a member cannot start, and passes on why', async () => {
   mkdirSync(join(folder, 'data'));
   writeFileSync(join(folder, 'data', 'r2'), 'no folder');
   const base = String(await freeBasePort());
-  const { code, err } = await start(folder, 'dev', '--base-port', base, '--data', 'data').ended;
+  const { code, err } = await start(folder, 'dev', '--base-port', base, '--data-dir', 'data').ended;
   expect(code).toBe(1);
   expect(stable(err)).toMatchInlineSnapshot(`
     "error: <tmp>/data/r2 is not a folder
-      hint: name a folder with --data that this user may write to
+      hint: name a folder with --data-dir that this user may write to
     error: member r2 could not start
       hint: see above what it says"
   `);
@@ -218,7 +219,16 @@ test('dev in a folder that cannot be written to runs, and says how programs find
 
 test('serve refuses flags that cannot work, saying each problem', async () => {
   const folder = temporaryFolder();
-  const flags = ['--name', 'r1', '--data', 'd', '--initial-members', 'r2=a:1', '--listen', '::'];
+  const flags = [
+    '--name',
+    'r1',
+    '--data-dir',
+    'd',
+    '--initial-members',
+    'r2=a:1',
+    '--listen',
+    '::',
+  ];
   const { code, err } = await start(folder, 'serve', ...flags).ended;
   expect(code).toBe(2);
   expect(err).toMatch(/--initial-members.*\br1\b/);

@@ -204,14 +204,14 @@ describe('what stood before', () => {
       `"/settings/limits has that value, since revision <revision>"`,
     );
     expect((await values())[1]).toMatchObject({ end: { reason: 'not used', deleted: true } });
-    expect(stable((await lines('history', path, '--forget', revision))[0])).toMatchInlineSnapshot(
+    expect(stable((await lines('history', path, '--purge', revision))[0])).toMatchInlineSnapshot(
       `"/settings/limits: 1 earlier value erased, revision <revision>"`,
     );
-    expect(stable((await lines('history', path, '--forget'))[0])).toMatchInlineSnapshot(
+    expect(stable((await lines('history', path, '--purge'))[0])).toMatchInlineSnapshot(
       `"/settings/limits: 1 earlier value erased, revision <revision>"`,
     );
     expect(await values()).toHaveLength(1);
-    expect((await tree('history', path, '--forget')).code).toBe(1);
+    expect((await tree('history', path, '--purge')).code).toBe(1);
     expect(stable((await tree('diff', path, '1')).err).split('\n')[0]).toMatchInlineSnapshot(
       `"error: no value of revision <revision> is kept"`,
     );
@@ -299,7 +299,7 @@ describe('bounds', () => {
     expect((await lines('du', '/team/a')).at(-1)).toMatchInlineSnapshot(
       `"within the quota of /team: 2 of 3 nodes, 2.0 KiB of 4.0 KiB"`,
     );
-    await lines('quota', '/team', '--lift');
+    await lines('quota', '/team', '--remove');
     await lines('set', '/team/a', 'y'.repeat(5000));
   });
 

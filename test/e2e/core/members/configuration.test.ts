@@ -32,7 +32,7 @@ function start(args: readonly string[], variables: Record<string, string> = {}):
 
 const data = join(folder, 'r1');
 const MEMBERS = ['initial-members:', '  r1: 127.0.0.1:9656'];
-const GOOD = ['name: r1', `data: ${data}`, ...MEMBERS];
+const GOOD = ['name: r1', `data-dir: ${data}`, ...MEMBERS];
 
 test('a check prints every value with its source, as a table or for programs', async () => {
   const path = file('good.yaml', [...GOOD, 'http-port: 9657']);
@@ -74,7 +74,7 @@ test.each([
   ['below a file', () => join(file('file', []), 'data')],
   ['in a folder that nobody can write to', () => '/proc/rollcall'],
 ])('data %s: serve ends with 1, and says so', async (_where, place) => {
-  const path = file('place.yaml', ['name: r1', `data: ${place()}`, ...MEMBERS]);
+  const path = file('place.yaml', ['name: r1', `data-dir: ${place()}`, ...MEMBERS]);
   const { code, err } = await start(['serve', '--config', path]).ended;
   expect(code).toBe(1);
   expect(stable(exitMessage(err))).toMatchSnapshot();
@@ -85,7 +85,7 @@ test('a member serves from its file', async () => {
   const [client, peer, http] = await freePorts(3);
   const path = file('serve.yaml', [
     'name: r1',
-    `data: ${data}`,
+    `data-dir: ${data}`,
     `initial-members: {r1: "127.0.0.1:${peer}"}`,
     `client-port: ${client}`,
     `http-port: ${http}`,

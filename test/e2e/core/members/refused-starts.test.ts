@@ -49,7 +49,7 @@ async function flagsOfAnother(): Promise<Record<string, string | number>> {
   const [clientPort, peerPort, httpPort] = await freePorts(3);
   return {
     '--name': 'other',
-    '--data': join(cluster.folder, 'other'),
+    '--data-dir': join(cluster.folder, 'other'),
     '--initial-members': `other=127.0.0.1:${peerPort}`,
     '--client-port': clientPort!,
     '--peer-port': peerPort!,
@@ -59,12 +59,12 @@ async function flagsOfAnother(): Promise<Record<string, string | number>> {
 
 test('C18: a second process on the data of a member is refused, by name of the first', async () => {
   const first = cluster.member('r1');
-  const flags = { ...(await flagsOfAnother()), '--data': first.dataDir };
+  const flags = { ...(await flagsOfAnother()), '--data-dir': first.dataDir };
   const { code, err } = await serve(flags);
   expect(code).not.toBe(0);
   expect(stable(exitMessage(err), { data: first.dataDir, pid: first.pid! })).toMatchInlineSnapshot(`
     "error: <data> is in use by process <pid>
-      hint: stop it, or give this member a directory of its own with --data"
+      hint: stop it, or give this member a directory of its own with --data-dir"
   `);
   expect(err).not.toMatch(/^\s+at /m);
   await cluster.untilReady('r1');

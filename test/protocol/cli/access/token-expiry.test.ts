@@ -156,7 +156,7 @@ test('why names the expired token from a request that was rejected after the dep
   const { time } = (await departures())[0]!;
   const rejection = (token: string, afterMs: number) => ({
     type: 'log',
-    event: 'access.login',
+    event: 'access.login_failed',
     time: time + afterMs,
     text: `refused a caller (peer ${AT.address}, problem token ${token} ended)`,
   });

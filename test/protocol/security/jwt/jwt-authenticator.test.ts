@@ -240,7 +240,7 @@ test('an issuer that is gone: known keys stay good, and others are asked for lat
   passedMs += 6 * MINUTE;
   const sign = () => issuer.sign({ sub: 'another', exp: secondsFromNow(3_600) });
   expect(await bearers.identify(await sign())).toMatchObject({ identity: 'jwt:corp:another' });
-  await expect.poll(() => events).toEqual(['access.issuer']);
+  await expect.poll(() => events).toEqual(['access.issuer_keys_failed']);
   await issuer.rotate('second');
   passedMs += 3 * SECOND;
   expect(await bearers.identify(await sign())).toMatchObject({

@@ -79,7 +79,7 @@ it('takes an option that needs no value for just that', () => {
   expect(at('watch web --exec --')).toMatchObject({ word: '--' });
 });
 
-it.each(['dev --data ', 'register web -- ', 'register web -- node --', 'watch web --exec '])(
+it.each(['dev --data-dir ', 'register web -- ', 'register web -- node --', 'watch web --exec '])(
   '%j is left to the shell',
   (line) => {
     expect(at(line)).toMatchObject({ isShells: true, values: [] });

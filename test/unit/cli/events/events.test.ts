@@ -132,7 +132,7 @@ describe('what members remember', () => {
 describe('what members warn of', () => {
   const text = 'refused: token:shop lacks "write /x"';
   const warned = (time: number) => {
-    return { type: 'log', time, level: 'warn', event: 'access.refused', text } as const;
+    return { type: 'log', time, level: 'warn', event: 'access.denied', text } as const;
   };
 
   it('is one row while it goes on, with who says it and how often', () => {

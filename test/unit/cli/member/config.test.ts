@@ -10,7 +10,7 @@ import { mentioning } from '../../../support/errors.js';
 
 const FOUNDERS = 'r1=10.0.0.1:8656,r2=10.0.0.2:8756,r3=[fd00::3]:8656';
 type Values = Readonly<Record<string, unknown>>;
-const VALUES: Values = { name: 'r2', data: 'data/r2', 'initial-members': FOUNDERS };
+const VALUES: Values = { name: 'r2', 'data-dir': 'data/r2', 'initial-members': FOUNDERS };
 
 function parse(values: Values) {
   const all = Object.entries({ ...VALUES, ...values }).filter(([, value]) => value !== undefined);
@@ -231,7 +231,7 @@ test.each<[string, Values]>([
   ['the peer port of the list used twice', { 'http-port': 8756 }],
   ['a name with a slash', { name: '../r2' }],
   ['a name that is a number', { name: 2 }],
-  ['no folder', { data: '' }],
+  ['no folder', { 'data-dir': '' }],
   ['a port in --listen', { listen: 'a:1' }],
   ['a number that the system takes for every address', { listen: '0' }],
   ['text for a truth value', { insecure: 'yes' }],
@@ -248,7 +248,12 @@ test.each<[string, Values]>([
 
 test('all problems are told at once', () => {
   expect(
-    problemsOf({ 'client-port': 'x', 'log-level': 'y', 'initial-members': 'z', data: undefined }),
+    problemsOf({
+      'client-port': 'x',
+      'log-level': 'y',
+      'initial-members': 'z',
+      'data-dir': undefined,
+    }),
   ).toHaveLength(4);
 });
 

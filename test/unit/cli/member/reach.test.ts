@@ -4,7 +4,7 @@ import { flagOf, parseSettings, reachProblem } from '../../../../src/cli/member/
 
 /** What is said of a member with these settings. */
 function problemOf(values: Readonly<Record<string, unknown>>): string | undefined {
-  const all = { name: 'r2', data: 'r2', insecure: true, ...values };
+  const all = { name: 'r2', 'data-dir': 'r2', insecure: true, ...values };
   const settings = Object.entries(all).map(([name, value]) => [
     name,
     { value, label: flagOf(name) },

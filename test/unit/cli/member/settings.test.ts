@@ -27,7 +27,7 @@ function file(content: string | Uint8Array): string {
 const GOOD = [
   '# the first of three',
   'name: r1',
-  'data: /var/lib/rollcall',
+  'data-dir: /var/lib/rollcall',
   'initial-members:',
   '  r1: 10.0.0.1:8656',
   '  r2: 10.0.0.2:8656',
@@ -79,7 +79,7 @@ test('a flag goes before the environment, and that before the file, which may co
 test('a problem is told in the words of where its value came from', async () => {
   const founders = 'r1=a:1';
   const problems = async (flags: object, variables: Record<string, string>) => {
-    const { parsed } = await readSettings({ name: 'r1', data: 'd', ...flags }, variables);
+    const { parsed } = await readSettings({ name: 'r1', dataDir: 'd', ...flags }, variables);
     return parsed.ok ? [] : parsed.problems;
   };
   expect(await problems({ initialMembers: founders, peerPort: '-1' }, {})).toMatchInlineSnapshot(`
@@ -160,7 +160,7 @@ test.each<[string, string]>([
   ['an address twice', 'initial-members: {r1: "a:1", r2: "a:1"}'],
 ])('a value that is %s is refused with its line and what stood there', async (_what, line) => {
   const path = file(`# a comment\n${line}\n`);
-  const flags = { name: 'r1', data: 'd', initialMembers: 'r1=a:1' };
+  const flags = { name: 'r1', dataDir: 'd', initialMembers: 'r1=a:1' };
   const name = line.split(':')[0]!;
   const key = name.replace(/-./g, (pair) => pair[1]!.toUpperCase());
   const { parsed } = await readSettings({ ...flags, [key]: undefined, config: path }, {});

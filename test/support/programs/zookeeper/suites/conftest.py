@@ -43,7 +43,7 @@ class Member:
         client, peer, http, self.port = ports
         self.address = "127.0.0.1:%d" % self.port
         self.process = None
-        self.command = ["node", MAIN, "serve", "--name", name, "--data", os.path.join(folder, name),
+        self.command = ["node", MAIN, "serve", "--name", name, "--data-dir", os.path.join(folder, name),
                         "--initial-members", founders, "--client-port", str(client), "--peer-port", str(peer),
                         "--http-port", str(http), "--log-level", "warn", "--exit-with-parent",
                         "--zookeeper", "--zookeeper-port", str(self.port)]
