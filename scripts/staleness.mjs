@@ -37,8 +37,11 @@ function readLock(file) {
 export function sourcesFingerprint() {
   const hash = createHash('sha256');
   const settings = [
-    ...['package.json', 'tsconfig.json', 'tsconfig.library.json'],
-    ...['scripts/bundle.mjs', 'scripts/ui.mjs'],
+    'package.json',
+    'tsconfig.json',
+    'tsconfig.library.json',
+    'scripts/bundle.mjs',
+    'scripts/ui.mjs',
   ];
   for (const file of [...settings, ...listFiles('src')]) {
     hash

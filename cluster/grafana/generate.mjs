@@ -38,16 +38,16 @@ export function renderDashboards() {
 function render({ uid, title, from, variables = [], panels }) {
   const links = [{ type: 'dashboards', title: 'Rollcall', tags: ['rollcall'], asDropdown: false }];
   return {
-    ...{
-      uid,
-      title,
-      tags: ['rollcall'],
-      schemaVersion: 39,
-      editable: true,
-      graphTooltip: 1,
-      links,
-    },
-    ...{ refresh: '30s', time: { from, to: 'now' }, timezone: 'browser' },
+    uid,
+    title,
+    tags: ['rollcall'],
+    schemaVersion: 39,
+    editable: true,
+    graphTooltip: 1,
+    links,
+    refresh: '30s',
+    time: { from, to: 'now' },
+    timezone: 'browser',
     templating: { list: [datasource(), ...[CLUSTER, ...variables].map(variable)] },
     panels: arranged(panels),
   };
@@ -60,9 +60,17 @@ function datasource() {
 /** "All" also finds series that lack the label, as those of a cluster without a name. */
 function variable({ name, label, query }) {
   return {
-    ...{ name, label, type: 'query', query: { query, refId: name }, refresh: 2, sort: 1 },
-    ...{ datasource: DATASOURCE, includeAll: true, multi: true },
-    ...{ allValue: '.*', current: { text: 'All', value: '$__all' } },
+    name,
+    label,
+    type: 'query',
+    query: { query, refId: name },
+    refresh: 2,
+    sort: 1,
+    datasource: DATASOURCE,
+    includeAll: true,
+    multi: true,
+    allValue: '.*',
+    current: { text: 'All', value: '$__all' },
   };
 }
 

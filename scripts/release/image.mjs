@@ -75,7 +75,9 @@ function configOf(image, digest) {
     architecture: ARCHITECTURES[process.arch],
     os: 'linux',
     config: {
-      ...{ User: user, Entrypoint: entrypoint, Cmd: cmd },
+      User: user,
+      Entrypoint: entrypoint,
+      Cmd: cmd,
       Env: [path, ...Object.entries(env).map(([name, value]) => `${name}=${value}`)],
       ExposedPorts: named(ports.map((port) => `${port}/tcp`)),
       Volumes: named(volumes),

@@ -124,8 +124,11 @@ function runStep(command, { root }) {
     cpSync(path, lent, { dereference: true });
   }
   const env = {
-    ...{ PATH: '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin', HOME: '/root' },
-    ...{ DEBIAN_FRONTEND: 'noninteractive', NODE_EXTRA_CA_CERTS: `/run${TRUSTED}`, STEP: command },
+    PATH: '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin',
+    HOME: '/root',
+    DEBIAN_FRONTEND: 'noninteractive',
+    NODE_EXTRA_CA_CERTS: `/run${TRUSTED}`,
+    STEP: command,
   };
   const steps = [
     `mount -t proc proc ${root}/proc`,

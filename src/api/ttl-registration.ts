@@ -70,7 +70,11 @@ const CALLS_PER_TTL = 3;
 /** Its session has ended, or was changed through another member meanwhile: it is looked for again, so often at most. */
 const TRIES = 4;
 const CROSSED: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  ...(['SESSION_EXPIRED', 'MOVED', 'SEQ_GAP', 'SEQ_REUSED', 'RESULT_DROPPED'] as const),
+  'SESSION_EXPIRED',
+  'MOVED',
+  'SEQ_GAP',
+  'SEQ_REUSED',
+  'RESULT_DROPPED',
 ]);
 
 interface KeptContext extends CallContext {

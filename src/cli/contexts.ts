@@ -14,9 +14,14 @@ import { type Column, printRows, printText } from './output.js';
 
 /** What a context sets. */
 const VARIABLES = [
-  ...(['ROLLCALL_ENDPOINTS', 'ROLLCALL_CA', 'ROLLCALL_CERT', 'ROLLCALL_KEY'] as const),
-  ...(['ROLLCALL_TOKEN', 'ROLLCALL_TOKEN_FILE'] as const),
-  ...(['ROLLCALL_INSECURE', 'ROLLCALL_NAMESPACE'] as const),
+  'ROLLCALL_ENDPOINTS',
+  'ROLLCALL_CA',
+  'ROLLCALL_CERT',
+  'ROLLCALL_KEY',
+  'ROLLCALL_TOKEN',
+  'ROLLCALL_TOKEN_FILE',
+  'ROLLCALL_INSECURE',
+  'ROLLCALL_NAMESPACE',
 ] as const;
 
 type Context = Readonly<Partial<Record<(typeof VARIABLES)[number], string>>>;

@@ -87,9 +87,23 @@ function wordsMax(command: Command): number {
 }
 
 const COMMANDS: ReadonlySet<string> = new Set([
-  ...['dev', 'serve'],
-  ...['ui', 'status', 'services', 'instances', 'watch', 'why', 'events', 'doctor'],
-  ...['register', 'call', 'lock', 'split', 'rollout', 'drain', 'undrain'],
+  'dev',
+  'serve',
+  'ui',
+  'status',
+  'services',
+  'instances',
+  'watch',
+  'why',
+  'events',
+  'doctor',
+  'register',
+  'call',
+  'lock',
+  'split',
+  'rollout',
+  'drain',
+  'undrain',
 ]);
 const OPTIONS_MAX = 6;
 
@@ -141,7 +155,13 @@ const FORMER: Readonly<Record<string, readonly string[]>> = {
 };
 /** Of the options that may stand before a command. */
 const WITH_VALUE = new Set([
-  ...['--endpoints', '--context', '--ca', '--cert', '--key', '--token-file', '--namespace'],
+  '--endpoints',
+  '--context',
+  '--ca',
+  '--cert',
+  '--key',
+  '--token-file',
+  '--namespace',
 ]);
 
 /** `line`: without the program's own name. Replaced before anything reads it, so that options and help are those of the present command. */

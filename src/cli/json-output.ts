@@ -97,7 +97,9 @@ export function timedRow<Answer extends { readonly time: number }>(answer: Answe
 export function summaryRow(summary: api.ServiceSummary): object {
   const { service, instances, expected, since } = summary;
   return {
-    ...{ service, instances, expected: expected || null },
+    service,
+    instances,
+    expected: expected || null,
     ...pick(summary, 'up', 'starting', 'draining', 'down', 'suspect', 'missing'),
     ...pick(summary, 'health', 'reason', 'lost', 'failedShare'),
     sinceTime: since === 0 ? null : isoTime(since),

@@ -54,7 +54,14 @@ export function clientTerms(options: ClientOptions): ClientTerms {
   check('insecure', insecure === undefined || typeof insecure === 'boolean', 'true or false');
   check('cacheDir', cacheDir === undefined || isText(cacheDir), 'the path of a folder');
   return {
-    ...{ timeoutMs, learnMembers, failFast, label, tls, token, insecure, signal },
+    timeoutMs,
+    learnMembers,
+    failFast,
+    label,
+    tls,
+    token,
+    insecure,
+    signal,
     root: new Root(root),
     zone: locality?.zone,
     namespace,

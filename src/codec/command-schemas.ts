@@ -128,7 +128,10 @@ const FIELDS: Table = {
 };
 
 export const COMMAND_KINDS: readonly CommandKind[] = [
-  ...(['create', 'set', 'delete', 'transact'] as const),
+  'create',
+  'set',
+  'delete',
+  'transact',
   ...(Object.keys(FIELDS) as OtherCommand['kind'][]),
 ];
 

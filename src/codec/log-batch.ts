@@ -140,7 +140,8 @@ function readConfiguration(reader: ByteReader): Configuration {
   const target = reader.varint();
   const act = ACT.read(reader);
   return {
-    ...{ voters, learners },
+    voters,
+    learners,
     ...(removed.length > 0 && { removed }),
     ...(barred.length > 0 && { barred }),
     ...(target > 0 && { target }),

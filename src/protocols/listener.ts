@@ -37,7 +37,10 @@ export async function listenForClients(
   /** By the place that they come from, which is the same with TLS and without. */
   const open = new Map<string, AdmittedConnection>();
   const entrance = new Entrance({
-    ...{ tls, logger, time, protocols },
+    tls,
+    logger,
+    time,
+    protocols,
     welcome: (guest) => {
       if (!isPlain && !(guest.socket instanceof TLSSocket)) metrics.plaintext(name, guest.socket);
       const connection = open.get(originOf(guest.socket));

@@ -20,7 +20,9 @@ function crowdFrom(time: number, crowd: wire.BulkChangeEvent): ClusterEvent {
   const { movement, revision, shares, partial, ...same } = crowd;
   return {
     type: movement as Movement,
-    ...{ time, ...same, revision: asRevision(revision) },
+    time,
+    ...same,
+    revision: asRevision(revision),
     shares: shares as readonly Share[],
     isPartial: partial,
   };

@@ -421,7 +421,8 @@ export type Parts = ReturnType<typeof joinParts>;
 /** What it says of itself is complete once its ports are open. */
 function proposerOf({ self, boot, describeSelf }: CoreOptions): Proposer {
   return {
-    ...{ self, boot },
+    self,
+    boot,
     get name() {
       return describeSelf().name;
     },
@@ -435,16 +436,10 @@ function proposerOf({ self, boot, describeSelf }: CoreOptions): Proposer {
 function joinParts(options: CoreOptions, whole: Whole) {
   const { self, boot, tuning, clock, wake, sessionEnded, lacked } = options;
   const proposer = proposerOf(options);
-  const state = { tree: options.tree };
-  const raft = new Raft(options.raft);
-  const peers = new Peers(self, raft, () => options.describeSelf().peerAddress);
-  const outgoing = new Outgoing(self, whole.receiveOwn);
-  const changes = new OriginQueue(self, boot, () => state.tree.version);
-  const entrance = new Entrance(changes);
-  const rounds = new Rounds((id) => raft.readIndex(id), tuning.readRetryMs);
+  const base = createBaseParts(options, whole);
+  const { state, raft, peers, outgoing, changes, entrance, rounds, proposals, recent } = base;
   const stamps = new Stamps(clock, () => applier.time);
   const stampMs = (): number => stamps.next();
-  const proposals = new ProposalSizes();
   const append = proposals.counted((batch) => raft.propose(batch, stampMs()) !== undefined);
   const log: LeaderLog = {
     get term() {
@@ -455,16 +450,12 @@ function joinParts(options: CoreOptions, whole: Whole) {
   };
   const leading = new Leading({ proposer, state, clock, log, rounds, outgoing }, tuning);
   const marks = new DigestMarks({ proposer, state, propose: append });
-  const forwarding = new Forwarding({ raft, changes, outgoing }, tuning);
 
   const isUnsound = (): boolean => integrity.split !== undefined || leadership.isDiskSick;
   const events = { wake, sessionEnded, lacked, isUnsound };
   const given = { state, clock, rounds, changes: entrance, countdowns: leading, events };
   const clients = joinClients({ ...given, peers, members: whole.members }, { ...tuning, boot });
   const { reads, watches, counts, routing, sessions, intake, host, gate } = clients;
-
-  const recent = new RecentEvents(state, clock.wallMs());
-  const readers = new SlowReaders(clock, peers);
 
   const quarantineIs = (isOn: boolean): void => leadership.quarantineIs(isOn);
   const quarantine = createQuarantine({ state, changes, intake, host, changed: quarantineIs });
@@ -495,8 +486,45 @@ function joinParts(options: CoreOptions, whole: Whole) {
   const memberChanges = new MemberChanges(self, asked, tuning);
   const memberQuestions = new MemberQuestions({ self, boot }, { raft, peers, clock, outgoing });
   return {
-    ...{ raft, peers, state, outgoing, changes, entrance, rounds, clients, forwarding, applier },
-    ...{ leading, marks, quarantine, integrity, leadership },
-    ...{ memberChanges, memberQuestions, upgrades, recent, readers, proposals },
+    ...base,
+    clients,
+    applier,
+    leading,
+    marks,
+    quarantine,
+    integrity,
+    leadership,
+    memberChanges,
+    memberQuestions,
+    upgrades,
+  };
+}
+
+/** Creates the parts that need no reference to a part that `joinParts` creates later. */
+function createBaseParts(options: CoreOptions, whole: Whole) {
+  const { self, boot, tuning, clock } = options;
+  const state = { tree: options.tree };
+  const raft = new Raft(options.raft);
+  const peers = new Peers(self, raft, () => options.describeSelf().peerAddress);
+  const outgoing = new Outgoing(self, whole.receiveOwn);
+  const changes = new OriginQueue(self, boot, () => state.tree.version);
+  const entrance = new Entrance(changes);
+  const rounds = new Rounds((id) => raft.readIndex(id), tuning.readRetryMs);
+  const proposals = new ProposalSizes();
+  const forwarding = new Forwarding({ raft, changes, outgoing }, tuning);
+  const recent = new RecentEvents(state, clock.wallMs());
+  const readers = new SlowReaders(clock, peers);
+  return {
+    raft,
+    peers,
+    state,
+    outgoing,
+    changes,
+    entrance,
+    rounds,
+    proposals,
+    forwarding,
+    recent,
+    readers,
   };
 }

@@ -237,7 +237,11 @@ async function start(starting: Starting): Promise<Life> {
   const prover = createProver(config, memberId);
   await refuseTwin(starting, prover);
   const transport = await createSocketTransport({
-    ...{ listen: kept.peerListen, self, logger, cluster, prover },
+    listen: kept.peerListen,
+    self,
+    logger,
+    cluster,
+    prover,
   });
   opened.push(() => transport.close());
   await findCluster(starting, transport);
@@ -332,9 +336,12 @@ async function settleIn(
   const joining = joinCluster({
     self: { id: memberId, name, peerAddress },
     history: history!,
-    ...{ via, logger, prover },
+    via,
+    logger,
+    prover,
     progress: () => ({
-      ...{ receivedBytes: installer.receivedBytes, applied: member.core.tree.revision },
+      receivedBytes: installer.receivedBytes,
+      applied: member.core.tree.revision,
     }),
     holdsNothing: member.holdsNothing,
     signal: AbortSignal.any([kept.signal, joined.signal]),
@@ -403,15 +410,25 @@ async function openDoors(
   const ownerHash = await writeOwnerToken(config.dataDir, logger);
   const { registry } = metrics;
   const context = {
-    ...{ service, metrics, registry, logger, tls, ownerHash },
-    ...{ isMetricsOpen, examiner, time },
+    service,
+    metrics,
+    registry,
+    logger,
+    tls,
+    ownerHash,
+    isMetricsOpen,
+    examiner,
+    time,
     allowedHosts: config.allowedHosts,
   };
   const doors: OpenDoor[] = [];
   for (const [i, { open, listen, choices, beside }] of config.doors.entries()) {
     const namespace = asNamespace(choices?.namespace ?? '');
     const door = await open({
-      ...{ ...context, listen: doorAddresses[i] ?? listen, choices, beside },
+      ...context,
+      listen: doorAddresses[i] ?? listen,
+      choices,
+      beside,
       service: namespace === '' ? service : inNamespace(service, namespace),
     });
     opened.push(() => door.close(0));
@@ -450,7 +467,10 @@ function createProver(config: MemberConfig, id: MemberId): Prover {
   const { name, cluster = DEFAULT_CLUSTER, joinSecret: secret, tls, logger } = config;
   const told = new RefusalLog();
   return new Prover({
-    ...{ self: { id, name }, cluster, secret, tls },
+    self: { id, name },
+    cluster,
+    secret,
+    tls,
     unproven: (problem) => {
       if (told.isNews({ peer: name, problem }, performance.now()))
         logger.warn({ event: 'peer.unauthenticated', problem }, 'a member could not prove itself');

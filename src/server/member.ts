@@ -99,7 +99,8 @@ export class Member implements Service, TransportHandler {
     const limitMs = DISK_STALL_TIMEOUTS * electionTicksMin * tickMs;
     this.#disk = watchLogDisk(
       {
-        ...{ log: ports.log, logger },
+        log: ports.log,
+        logger,
         healthChanged: (isSick) =>
           this.#guard(() => this.core.parts.leadership.diskIs(isSick ? 'sick' : 'ok')),
         failed: this.#stopWith,
@@ -136,7 +137,8 @@ export class Member implements Service, TransportHandler {
     const { leader, configuration } = core.raft;
     const known = [...configuration.voters, ...configuration.learners];
     return {
-      ...{ history: this.#ports.history, cluster: this.#ports.cluster ?? DEFAULT_CLUSTER },
+      history: this.#ports.history,
+      cluster: this.#ports.cluster ?? DEFAULT_CLUSTER,
       self: core.status(),
       leader: known.find(({ id }) => id === leader)?.name,
       hasQuorum: core.hasQuorum,
@@ -446,7 +448,9 @@ export async function assembleMember(parts: MemberParts): Promise<AssembledMembe
   const installer = new Installer({ ...parts, log, store, checkpointer });
   const { hardState, base, runs } = recovered;
   const raft = {
-    ...{ self: parts.self, random: parts.random, ...parts.tuning },
+    self: parts.self,
+    random: parts.random,
+    ...parts.tuning,
     limits: parts.raftLimits ?? RAFT_LIMITS_DEFAULT,
     initial: { hardState, snapshot: base, runs, appliedIndex: meta.index },
   };

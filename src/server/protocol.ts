@@ -122,7 +122,9 @@ export function inNamespace(service: Service, namespace: string): Service {
     },
   };
   return {
-    ...{ connections: service.connections, questions: service.questions, access: ownAccess },
+    connections: service.connections,
+    questions: service.questions,
+    access: ownAccess,
     readers: service.readers,
     isUnrouted: (request, { identities }) => service.isUnrouted(request, { identities, namespace }),
     attach: (options, sink) => service.attach({ ...options, namespace }, sink),

@@ -88,10 +88,20 @@ export function addKeeper(
   work: Work,
 ): void {
   const keeper = new SessionRecord({
-    ...{ id, epoch: 1, member, namespace, holder, identities, openedTime: work.time },
-    ...{ secretHash: secretOfKeeper(id, keeping), label: LABELS[keeping] },
-    ...{ timeoutMs: TIMEOUTS[keeping], graceMs: 0, detached: true },
-    ...{ lastSeq: 0, lastRevision: work.revision },
+    id,
+    epoch: 1,
+    member,
+    namespace,
+    holder,
+    identities,
+    openedTime: work.time,
+    secretHash: secretOfKeeper(id, keeping),
+    label: LABELS[keeping],
+    timeoutMs: TIMEOUTS[keeping],
+    graceMs: 0,
+    detached: true,
+    lastSeq: 0,
+    lastRevision: work.revision,
   });
   work.state.addSession(keeper);
 }

@@ -313,8 +313,13 @@ export async function whoAnswers(
   timeoutMs = TWIN_TIMEOUT_MS,
 ): Promise<MeetMessage | 'closed' | 'late' | undefined> {
   const nobody = {
-    ...{ memberId: '', clusterId: '', clusterName: '' },
-    ...{ generation: 1, mark: '', founders: [], version: KNOWN_VERSION },
+    memberId: '',
+    clusterId: '',
+    clusterName: '',
+    generation: 1,
+    mark: '',
+    founders: [],
+    version: KNOWN_VERSION,
   };
   const request = { ...nobody, name, protocolVersion: PEER_PROTOCOL_VERSION };
   try {

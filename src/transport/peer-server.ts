@@ -215,7 +215,9 @@ function refuseCalls(details: string) {
   server.addService(PEER_SERVICE, {
     FetchCheckpoint: (call: { emit(event: 'error', error: object): void }) =>
       call.emit('error', refusal),
-    ...{ Bootstrap: refuse, Join: refuse, Forward: refuse },
+    Bootstrap: refuse,
+    Join: refuse,
+    Forward: refuse,
   } as unknown as UntypedServiceImplementation);
   const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
   const take = (socket: Socket): void => {

@@ -279,7 +279,8 @@ export class SocketTransport implements Transport {
     return new PeerLink({
       peer,
       hello: this.#hello(peer.id),
-      ...{ logger, prover: this.#prover },
+      logger,
+      prover: this.#prover,
       handler: {
         met: (hello) => this.#met(peer, hello),
         messages: (from, messages) => this.#deliver(from, messages),
@@ -337,7 +338,8 @@ export class SocketTransport implements Transport {
   #accept(socket: Socket, proven: Introduction | undefined): void {
     if (this.#handler === undefined || this.#closing.signal.aborted) return turnAway(socket);
     const stream = new AcceptedLink({
-      ...{ socket, proven },
+      socket,
+      proven,
       hello: (to) => ({ ...this.#hello(to), remembered: this.#handler!.recall(to) }),
       events: {
         holder: (peer) => this.#inbound.get(peer),

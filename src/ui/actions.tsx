@@ -22,7 +22,10 @@ const HOLDS = [
 ] as const;
 
 const LENGTHS_MS: Readonly<Record<string, number>> = {
-  ...{ '10m': 600_000, '1h': 3_600_000, '8h': 28_800_000, '24h': 86_400_000 },
+  '10m': 600_000,
+  '1h': 3_600_000,
+  '8h': 28_800_000,
+  '24h': 86_400_000,
 };
 
 const where = () => frame.value?.cluster ?? '';

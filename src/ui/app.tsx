@@ -16,8 +16,12 @@ import { Notes } from './toasts.js';
 import { ValuesPage } from './values.js';
 
 const NAMES: Readonly<Record<Page, string>> = {
-  ...{ now: 'Now', services: 'Services', values: 'Values', events: 'Events' },
-  ...{ cluster: 'Cluster', find: 'Find' },
+  now: 'Now',
+  services: 'Services',
+  values: 'Values',
+  events: 'Events',
+  cluster: 'Cluster',
+  find: 'Find',
 };
 
 export function App() {

@@ -8,10 +8,23 @@ import { useSteady } from './stable-list.js';
 import { Sign, type SignName } from './status-icons.js';
 
 const SIGNS: Readonly<Record<string, SignName>> = {
-  ...{ joined: 'up', replaced: 'up', undrain: 'up', start: 'up' },
-  ...{ lost: 'gone', left: 'down', deregister: 'gone', revoke: 'gone', delete: 'gone' },
-  ...{ suspect: 'suspect', drain: 'draining', change: 'act', settings: 'act', access: 'act' },
-  ...{ leader: 'cluster', warning: 'risk', error: 'broken' },
+  joined: 'up',
+  replaced: 'up',
+  undrain: 'up',
+  start: 'up',
+  lost: 'gone',
+  left: 'down',
+  deregister: 'gone',
+  revoke: 'gone',
+  delete: 'gone',
+  suspect: 'suspect',
+  drain: 'draining',
+  change: 'act',
+  settings: 'act',
+  access: 'act',
+  leader: 'cluster',
+  warning: 'risk',
+  error: 'broken',
 };
 export const signOf = (kind: string): SignName => SIGNS[kind] ?? 'note';
 

@@ -46,8 +46,10 @@ export function FindPage() {
       <Links
         title="Services"
         links={services.map((row) => ({
-          ...{ text: row.name, href: hrefOf('services', [row.name]) },
-          ...{ sign: levelOf(row), more: healthText(row) },
+          text: row.name,
+          href: hrefOf('services', [row.name]),
+          sign: levelOf(row),
+          more: healthText(row),
         }))}
       />
       <Gone view={view} />

@@ -20,7 +20,10 @@ import { Age, Moment } from './times.js';
 export const marked = signal<ReadonlySet<string>>(new Set());
 
 const SIGNS: Readonly<Record<InstanceRow['state'], SignName>> = {
-  ...{ UP: 'up', STARTING: 'starting', DRAINING: 'draining', DOWN: 'down' },
+  UP: 'up',
+  STARTING: 'starting',
+  DRAINING: 'draining',
+  DOWN: 'down',
 };
 
 export function Instances({ view, isEarlier }: Listing<ServiceView>) {

@@ -79,7 +79,8 @@ export function askSave({ path, text, over, saved }: Saving): void {
       over === undefined
         ? command(['tree', 'create', path, inCommand(text), '--parents'], { reason })
         : command(['tree', 'set', path, inCommand(text)], {
-            ...{ 'if-version': String(over.version), reason },
+            'if-version': String(over.version),
+            reason,
           }),
     button: over === undefined ? 'Create' : `Save version ${next}`,
     act: async ({ reason }) => {

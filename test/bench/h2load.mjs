@@ -24,8 +24,18 @@ export async function h2load({ folder, address, call, connections, depth, count 
   const cpuBefore = endedChildrenCpuSeconds();
   const startMs = performance.now();
   const text = await run([
-    ...['-d', file, '-H', 'content-type: application/grpc', '-H', 'te: trailers'],
-    ...['-n', String(count), '-c', String(connections), '-m', String(depth)],
+    '-d',
+    file,
+    '-H',
+    'content-type: application/grpc',
+    '-H',
+    'te: trailers',
+    '-n',
+    String(count),
+    '-c',
+    String(connections),
+    '-m',
+    String(depth),
     `http://${address}${call.path}`,
   ]);
   const seconds = (performance.now() - startMs) / 1000;

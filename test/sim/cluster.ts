@@ -90,7 +90,13 @@ export class Cluster implements SimCluster {
     const { world, network, clusterId } = { ...this, clusterId: this.members[0]!.clusterId };
     const founders = this.founders.voters;
     const sim = new SimMember({
-      ...{ ...this.swarm, id, name, clusterId, founders, network, world },
+      ...this.swarm,
+      id,
+      name,
+      clusterId,
+      founders,
+      network,
+      world,
       joins: true,
     });
     this.members.push(sim);

@@ -103,7 +103,10 @@ function drawTuning(world: World): Tuning {
     .pick(RAFT_CLOCKS);
   return {
     ...DEFAULT_TUNING,
-    ...{ raftTickMs, heartbeatTicks, electionTicksMin, electionTicksMax },
+    raftTickMs,
+    heartbeatTicks,
+    electionTicksMin,
+    electionTicksMax,
     checkpointEntries: random.pick([10, 20, 60, 200, 100_000]),
     checkpointIntervalMs: random.pick([200, 500, 5_000]),
     checkpointBytes: random.pick([4_000, 100_000, DEFAULT_TUNING.checkpointBytes]),

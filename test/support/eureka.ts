@@ -9,9 +9,16 @@ import { fetchJars, missingForMaven } from './zookeeper/maven.js';
 const PROGRAMS = fileURLToPath(new URL('./programs/eureka', import.meta.url));
 /** With all that it needs, so that it is the same in a year. */
 const PYTHON_PACKAGES = [
-  ...['py-eureka-client==0.13.3', 'anyio==4.16.0', 'certifi==2026.10.19.post1'],
-  ...['dnspython==2.9.2', 'h11==0.16.0', 'httpcore==1.0.9', 'httpx==0.29.0', 'idna==3.22'],
-  ...['ifaddr==0.2.0', 'typing_extensions==4.16.0'],
+  'py-eureka-client==0.13.3',
+  'anyio==4.16.0',
+  'certifi==2026.10.19.post1',
+  'dnspython==2.9.2',
+  'h11==0.16.0',
+  'httpcore==1.0.9',
+  'httpx==0.29.0',
+  'idna==3.22',
+  'ifaddr==0.2.0',
+  'typing_extensions==4.16.0',
 ];
 
 export interface EurekaClient {

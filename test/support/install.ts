@@ -7,7 +7,11 @@ const SETTINGS = new URL('../../.npmrc', import.meta.url);
 /** What the packages need in their turn is no newer: a release of somebody else's fails no test. It is raised with the pins. */
 const NEWEST = '2026-12-24';
 const ASKED = [
-  ...['install', '--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline'],
+  'install',
+  '--ignore-scripts',
+  '--no-audit',
+  '--no-fund',
+  '--prefer-offline',
   `--before=${NEWEST}`,
 ];
 const OFFLINE = /\b(ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ECONNRESET|ETIMEDOUT|ENETUNREACH)\b/;

@@ -34,8 +34,13 @@ export class Room {
   async furnish(tree: RecordedTree): Promise<void> {
     for (const path of [this.root, ...this.folders]) {
       const seen = await tree.create({
-        ...{ kind: 'create', path, data: Buffer.from(path), nodeKind: 'persistent' },
-        ...{ sequential: false, ttlMs: 0, acl: [] },
+        kind: 'create',
+        path,
+        data: Buffer.from(path),
+        nodeKind: 'persistent',
+        sequential: false,
+        ttlMs: 0,
+        acl: [],
       });
       if (seen.type !== 'outcome' || seen.outcome.type !== 'created') {
         throw new Error(`${path}: ${JSON.stringify(seen)}`);

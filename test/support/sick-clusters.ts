@@ -232,11 +232,13 @@ async function startAged() {
   const common = { cluster: 'aged', receiver: 'desk' };
   const states: SickState[] = [
     {
-      ...{ ...common, alert: 'RollcallCertificateExpiring' },
+      ...common,
+      alert: 'RollcallCertificateExpiring',
       begin: async () => () => certify(365),
     },
     {
-      ...{ ...common, alert: 'RollcallBackupOld' },
+      ...common,
+      alert: 'RollcallBackupOld',
       begin: async () => {
         rmSync(backups, { recursive: true, force: true });
         writeFileSync(backups, 'no folder');

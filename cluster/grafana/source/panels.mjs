@@ -27,7 +27,12 @@ function queried(type, { title, says, queries, unit = 'short', levels = NONE, ..
   const { width = 12, height = 8, options = {}, custom = {}, min, max, mappings = [] } = rest;
   const defaults = { unit, thresholds: levels, mappings, custom, min, max };
   return {
-    ...{ type, title, description: says, datasource: DATASOURCE, targets, options },
+    type,
+    title,
+    description: says,
+    datasource: DATASOURCE,
+    targets,
+    options,
     fieldConfig: { defaults, overrides: [] },
     size: { w: width, h: height },
   };

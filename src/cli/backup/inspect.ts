@@ -32,8 +32,12 @@ export async function verifyBackup(file: string): Promise<void> {
 function rowOf({ head, ...counts }: Contents) {
   const { cluster, history, member, takenMs, meta } = head;
   return {
-    ...{ cluster, clusterId: history.lineage, generation: history.generation },
-    ...{ revision: meta.snapshot.index, time: new Date(takenMs).toISOString(), member },
+    cluster,
+    clusterId: history.lineage,
+    generation: history.generation,
+    revision: meta.snapshot.index,
+    time: new Date(takenMs).toISOString(),
+    member,
     ...counts,
   };
 }

@@ -156,7 +156,10 @@ async function* blocksFrom(endpoint: string, signal: AbortSignal): AsyncGenerato
   const client = openClient(endpoint, credentials, { ...OPTIONS, ...options });
   const { path, requestSerialize, responseDeserialize } = services.Cluster.Backup;
   const call = client.makeServerStreamRequest(
-    ...([path, requestSerialize, responseDeserialize, {}] as const),
+    path,
+    requestSerialize,
+    responseDeserialize,
+    {},
     headers,
   );
   const stop = (): void => call.cancel();

@@ -65,7 +65,8 @@ export function addDev(program: Command): void {
     .option('--log-level <level>', 'of the members', 'warn')
     .addOption(
       new Option('--demo', 'with servers and a caller: kill them and watch').conflicts([
-        ...['members', 'logLevel'],
+        'members',
+        'logLevel',
         ...GUEST_DOORS.flatMap(({ name }) => [name, `${name}Port`]),
       ]),
     )

@@ -85,7 +85,8 @@ function openBrowser(address: string): void {
   const command = commandFor(platform);
   if (platform === 'linux' && !env.DISPLAY && !env.WAYLAND_DISPLAY) return;
   const child = spawn(command[0]!, [...command.slice(1), address], {
-    ...{ stdio: 'ignore', detached: true },
+    stdio: 'ignore',
+    detached: true,
   });
   child.on('error', () => {});
   child.unref();
@@ -213,8 +214,18 @@ const CHANGE_MS_MAX = 30_000;
 const SILENCE_MS_MAX = 8_000;
 /** What speaks of one connection, of the browser's own page, or of who asks, which the command line says itself. */
 const OWN_HEADERS = new Set([
-  ...['host', 'connection', 'keep-alive', 'transfer-encoding', 'upgrade', 'content-length'],
-  ...['cookie', 'set-cookie', 'authorization', 'origin', 'referer', 'forwarded'],
+  'host',
+  'connection',
+  'keep-alive',
+  'transfer-encoding',
+  'upgrade',
+  'content-length',
+  'cookie',
+  'set-cookie',
+  'authorization',
+  'origin',
+  'referer',
+  'forwarded',
   UI_RELAY_HEADER,
 ]);
 

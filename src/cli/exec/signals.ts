@@ -12,8 +12,19 @@ type Name = NodeJS.Signals;
 
 /** Not to be caught, about a fault of this very process, or what Node itself works with. */
 const OUR_OWN: ReadonlySet<Name> = new Set<Name>([
-  ...(['SIGKILL', 'SIGSTOP', 'SIGCHLD', 'SIGPIPE', 'SIGPROF', 'SIGVTALRM', 'SIGXFSZ'] as const),
-  ...(['SIGILL', 'SIGTRAP', 'SIGBUS', 'SIGFPE', 'SIGSEGV', 'SIGSYS'] as const),
+  'SIGKILL',
+  'SIGSTOP',
+  'SIGCHLD',
+  'SIGPIPE',
+  'SIGPROF',
+  'SIGVTALRM',
+  'SIGXFSZ',
+  'SIGILL',
+  'SIGTRAP',
+  'SIGBUS',
+  'SIGFPE',
+  'SIGSEGV',
+  'SIGSYS',
 ]);
 /** Second names of others. */
 const ALIASES: ReadonlySet<Name> = new Set<Name>(['SIGIOT', 'SIGPOLL']);
@@ -23,8 +34,17 @@ const HARMLESS: ReadonlySet<Name> = new Set<Name>(['SIGCONT', 'SIGURG', 'SIGWINC
 const STOPPING: ReadonlySet<Name> = new Set<Name>(['SIGTSTP', 'SIGTTIN', 'SIGTTOU']);
 /** The system writes the memory of who ends by one of them to a file. */
 const DUMPING: ReadonlySet<Name> = new Set<Name>([
-  ...(['SIGQUIT', 'SIGILL', 'SIGTRAP', 'SIGABRT', 'SIGIOT', 'SIGBUS', 'SIGFPE'] as const),
-  ...(['SIGSEGV', 'SIGXCPU', 'SIGXFSZ', 'SIGSYS'] as const),
+  'SIGQUIT',
+  'SIGILL',
+  'SIGTRAP',
+  'SIGABRT',
+  'SIGIOT',
+  'SIGBUS',
+  'SIGFPE',
+  'SIGSEGV',
+  'SIGXCPU',
+  'SIGXFSZ',
+  'SIGSYS',
 ]);
 
 /** A terminal sends them to everybody who runs in its foreground. */

@@ -147,8 +147,13 @@ const ATTEMPTS_MAX = 5;
 const AGREED_MS = 1_000;
 /** They concern one node, and the others can do without it. */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  ...(['NO_NODE', 'NO_PARENT', 'NODE_EXISTS', 'NO_CHILDREN_FOR_EPHEMERALS'] as const),
-  ...(['INVALID_ARGUMENT', 'TOO_LARGE', 'DENIED'] as const),
+  'NO_NODE',
+  'NO_PARENT',
+  'NODE_EXISTS',
+  'NO_CHILDREN_FOR_EPHEMERALS',
+  'INVALID_ARGUMENT',
+  'TOO_LARGE',
+  'DENIED',
 ]);
 
 /** `enter`: it is made, or found. `leave`: all below it was. */

@@ -207,8 +207,10 @@ async function look(client: api.Client, before?: TopFacts): Promise<TopFacts> {
     Promise.all(alive.map(({ member }) => countsAt(client, member))),
   ]);
   return {
-    ...{ standing, members },
-    ...{ unhealthy, unhealthyAt: isFresh ? before.unhealthyAt : now },
+    standing,
+    members,
+    unhealthy,
+    unhealthyAt: isFresh ? before.unhealthyAt : now,
     callers: sumOf(callers),
     events,
     now,

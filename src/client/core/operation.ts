@@ -362,7 +362,9 @@ export function withOutcome(error: RollcallError, outcome: FailureOutcome): Roll
   if (error.outcome === outcome) return error;
   const { code, reason, retryAfterMs, endpoint, position, cause = error } = error;
   return new RollcallError(code, plainText(error), {
-    ...{ outcome, cause, reason },
+    outcome,
+    cause,
+    reason,
     ...(retryAfterMs !== undefined && { retryAfterMs }),
     ...(endpoint !== undefined && { endpoint }),
     ...(position !== undefined && { position }),

@@ -279,7 +279,12 @@ const NAMES = {
     overlapMs: true,
   } satisfies NamesOf<api.TokenOptions>,
   'rule change': {
-    ...{ kind: true, name: true, mode: true, grants: true, roles: true, removed: true },
+    kind: true,
+    name: true,
+    mode: true,
+    grants: true,
+    roles: true,
+    removed: true,
   } satisfies NamesOf<api.RuleChange>,
   issuer: { issuer: true, audience: true, keys: true } satisfies NamesOf<api.IssuerOptions>,
   explain: { verb: true, path: true, identities: true },

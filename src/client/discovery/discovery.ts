@@ -169,7 +169,7 @@ export class ServiceDiscovery implements api.Discovery {
       return { url, state, suspect, ...balancing.describe(id) };
     });
     const { policy: balancer, summary } = balancing;
-    return { ...{ service, state, ageMs, revision, balancer }, ...summary, instances };
+    return { service, state, ageMs, revision, balancer, ...summary, instances };
   }
 
   async close(): Promise<void> {

@@ -429,7 +429,9 @@ function decodeLine(service: string, line: Buffer): Instance | undefined {
   if (!isCount(sequence) || !isCount(revision) || !isCount(createRevision)) return undefined;
   if (!isCount(ordinal) || !isCount(incarnation)) return undefined;
   const stat = {
-    ...{ ...statFrom(undefined), sequence, ordinal },
+    ...statFrom(undefined),
+    sequence,
+    ordinal,
     modifyRevision: asRevision(revision),
     createRevision: asRevision(createRevision),
     incarnation: asRevision(incarnation),

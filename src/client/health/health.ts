@@ -360,8 +360,11 @@ export class Records {
     if (known !== undefined) return known;
     const record: InstanceRecord = {
       ...createTrack(nowMs),
-      ...{ id, isListed: true, sinceMs: Number.NEGATIVE_INFINITY },
-      ...{ underWay: 0, breaker: undefined },
+      id,
+      isListed: true,
+      sinceMs: Number.NEGATIVE_INFINITY,
+      underWay: 0,
+      breaker: undefined,
     };
     this.#byId.set(id, record);
     return record;

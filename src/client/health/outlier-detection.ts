@@ -28,8 +28,14 @@ export interface Verdict<T> {
 
 export function createTrack(nowMs: number): Track {
   return {
-    ...{ isUp: true, errorsInRow: 0, calls: 0, errors: 0 },
-    ...{ isOut: false, outUntilMs: 0, times: 0, inSinceMs: nowMs },
+    isUp: true,
+    errorsInRow: 0,
+    calls: 0,
+    errors: 0,
+    isOut: false,
+    outUntilMs: 0,
+    times: 0,
+    inSinceMs: nowMs,
   };
 }
 

@@ -23,7 +23,10 @@ export const LEAVE_MS_MAX = 1_500;
 const LINEARIZABLE = { consistency: 0, floor: 0 };
 /** Reasons to try again later rather than to give up. */
 const PASSING: ReadonlySet<string> = new Set([
-  ...['TIMEOUT', 'SESSION_EXPIRED', 'CLOSED', 'MOVED'],
+  'TIMEOUT',
+  'SESSION_EXPIRED',
+  'CLOSED',
+  'MOVED',
   // Another one has taken its place, or is about to: this is registered there, too.
   'WRONG_CLUSTER',
   // Tokens and certificates end, and are renewed while their servers run.

@@ -142,7 +142,10 @@ export class Registrations {
     const { graceMs = SESSION_GRACE_MS_DEFAULT, static: isStatic } = options;
     const terms = { whereabouts: this.#whereabouts, time, log, links, bound };
     return {
-      ...{ time, random, log, ids },
+      time,
+      random,
+      log,
+      ids,
       chosen: chosen && new ChosenAddress(terms, chosen),
       take: () => (isStatic === true ? own : this.#pool.take(timeoutMs, graceMs)),
       leave: async (connection) => {

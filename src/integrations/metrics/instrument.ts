@@ -189,45 +189,60 @@ interface Row {
 type Words<T extends string> = Readonly<Record<T, 0>>;
 
 const STATES: Words<Exclude<api.DiscoveryState, 'CLOSED'>> = {
-  ...{ PENDING: 0, LIVE: 0, STALE: 0, CONFIRMED_EMPTY: 0 },
+  PENDING: 0,
+  LIVE: 0,
+  STALE: 0,
+  CONFIRMED_EMPTY: 0,
 };
 const BREAKERS: Words<api.BreakerState> = { CLOSED: 0, OPEN: 0, HALF_OPEN: 0 };
 const INSTANCES: Words<InstanceState> = { STARTING: 0, UP: 0, DRAINING: 0, DOWN: 0 };
 
 export const TABLE: readonly Row[] = [
   {
-    ...{ name: 'requests_total', type: 'counter', label: 'result' },
+    name: 'requests_total',
+    type: 'counter',
+    label: 'result',
     help: 'Requests to instances that have ended, retries among them.',
     read: ({ tally }) => by('result', tally.requests),
   },
   {
-    ...{ name: 'retries_total', type: 'counter' },
+    name: 'retries_total',
+    type: 'counter',
     help: 'Requests that were sent again, to another instance.',
     read: ({ tally }) => one(tally.retries),
   },
   {
-    ...{ name: 'refused_total', type: 'counter', label: 'code' },
+    name: 'refused_total',
+    type: 'counter',
+    label: 'code',
     help: 'Requests that found no instance to use.',
     read: ({ tally }) => by('code', tally.refused),
   },
   {
-    ...{ name: 'request_seconds', type: 'histogram', label: 'le' },
+    name: 'request_seconds',
+    type: 'histogram',
+    label: 'le',
     help: 'Duration of requests, cancelled ones excluded.',
     read: ({ tally }) => histogram(tally.times),
   },
   {
-    ...{ name: 'health_events_total', type: 'counter', label: 'type' },
+    name: 'health_events_total',
+    type: 'counter',
+    label: 'type',
     help: 'Events of client-side health: ejections, changes of breakers, panic.',
     read: ({ tally }) => by('type', tally.health),
   },
   {
-    ...{ name: 'requests_active', type: 'gauge' },
+    name: 'requests_active',
+    type: 'gauge',
     help: 'Requests under way.',
     read: ({ description: { instances } }) =>
       one(instances.reduce((sum, { active }) => sum + active, 0)),
   },
   {
-    ...{ name: 'instances', type: 'gauge', label: 'state' },
+    name: 'instances',
+    type: 'gauge',
+    label: 'state',
     help: 'Known instances by state, not counting suspects.',
     read: ({ description: { instances } }) => {
       const confirmed = instances.filter(({ suspect }) => !suspect);
@@ -235,39 +250,50 @@ export const TABLE: readonly Row[] = [
     },
   },
   {
-    ...{ name: 'instances_suspect', type: 'gauge' },
+    name: 'instances_suspect',
+    type: 'gauge',
     help: 'Listed instances that timed out or were restored from a backup, and have not registered since.',
     read: ({ description: { instances } }) =>
       one(instances.filter(({ suspect }) => suspect).length),
   },
   {
-    ...{ name: 'instances_ejected', type: 'gauge' },
+    name: 'instances_ejected',
+    type: 'gauge',
     help: 'Instances ejected for their errors.',
     read: ({ description: { instances } }) =>
       one(instances.filter(({ ejectedForMs }) => ejectedForMs > 0).length),
   },
   {
-    ...{ name: 'instance_breakers', type: 'gauge', label: 'state' },
+    name: 'instance_breakers',
+    type: 'gauge',
+    label: 'state',
     help: 'Known instances by the state of their breaker.',
     read: ({ description: { instances } }) => by('state', counted(BREAKERS, instances, 'breaker')),
   },
   {
-    ...{ name: 'breaker', type: 'gauge', label: 'state' },
+    name: 'breaker',
+    type: 'gauge',
+    label: 'state',
     help: 'The breaker of the service as a whole: 1 for the state it is in.',
     read: ({ description }) => by('state', { ...BREAKERS, [description.breaker]: 1 }),
   },
   {
-    ...{ name: 'panic', type: 'gauge' },
+    name: 'panic',
+    type: 'gauge',
     help: '1 while so few instances are healthy that all are used.',
     read: ({ description: { isPanic } }) => one(isPanic ? 1 : 0),
   },
   {
-    ...{ name: 'view_state', type: 'gauge', label: 'state' },
+    name: 'view_state',
+    type: 'gauge',
+    label: 'state',
     help: 'How far the list can be trusted: 1 for the state it is in.',
     read: ({ description: { state } }) => by('state', { ...STATES, [state]: 1 }),
   },
   {
-    ...{ name: 'list_age_seconds', type: 'gauge', aggregator: 'max' },
+    name: 'list_age_seconds',
+    type: 'gauge',
+    aggregator: 'max',
     help: 'Time since the list was last known to be current; 0 while it is LIVE.',
     read: ({ description: { ageMs } }) => one(ageMs / 1000),
   },
@@ -317,7 +343,13 @@ class Tally {
     OVERLOADED: 0,
   };
   readonly health: Record<api.HealthEvent['type'], number> = {
-    ...{ ejected: 0, readmitted: 0, opened: 0, 'half-opened': 0, closed: 0, panic: 0, calm: 0 },
+    ejected: 0,
+    readmitted: 0,
+    opened: 0,
+    'half-opened': 0,
+    closed: 0,
+    panic: 0,
+    calm: 0,
   };
   retries = 0;
   /** Cancelled ones excluded, and what somebody reported and is no duration. */

@@ -4,8 +4,13 @@ import type { Probe } from './metadata.js';
 
 /** Clouds tell machines their secrets there: a range that has them among others does not mean them. */
 const OF_CLOUDS = [
-  ...['169.254.169.254', '169.254.170.2', '100.100.100.200', '168.63.129.16', '192.0.0.192'],
-  ...['fd00:ec2::254', 'fd20:ce::254'],
+  '169.254.169.254',
+  '169.254.170.2',
+  '100.100.100.200',
+  '168.63.129.16',
+  '192.0.0.192',
+  'fd00:ec2::254',
+  'fd20:ce::254',
 ].map((text) => parseIpRange(text)!);
 
 export class Reach {

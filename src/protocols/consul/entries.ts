@@ -59,8 +59,12 @@ function idOf(instance: Instance): string {
 export function nodeOf(address: string) {
   const addresses = { lan: address, wan: address };
   return {
-    ...{ ID: nodeId(address), Node: address, Address: address, Datacenter: DATACENTER },
-    ...{ TaggedAddresses: addresses, Meta: {} },
+    ID: nodeId(address),
+    Node: address,
+    Address: address,
+    Datacenter: DATACENTER,
+    TaggedAddresses: addresses,
+    Meta: {},
   };
 }
 
@@ -133,8 +137,14 @@ export function catalogOf(instance: Instance) {
     serviceOf(instance);
   return {
     ...nodeOf(instance.address),
-    ...{ ServiceID: ID, ServiceName: Service, ServiceTags: Tags, ServiceMeta: Meta },
-    ...{ ServiceAddress: Address, ServicePort: Port, ServiceWeights: Weights },
-    ...{ ServiceEnableTagOverride: EnableTagOverride, ...indexes },
+    ServiceID: ID,
+    ServiceName: Service,
+    ServiceTags: Tags,
+    ServiceMeta: Meta,
+    ServiceAddress: Address,
+    ServicePort: Port,
+    ServiceWeights: Weights,
+    ServiceEnableTagOverride: EnableTagOverride,
+    ...indexes,
   };
 }

@@ -208,8 +208,12 @@ async function answers(url: URL, { address, signal, isTrusting }: Going): Promis
   const isSecure = url.protocol === 'https:';
   const host = hostIn(url);
   const going = (isSecure ? requestSecure : requestPlain)({
-    ...{ host: address, port: url.port || (isSecure ? 443 : 80), path: url.pathname + url.search },
-    ...{ headers: { host: url.host, 'user-agent': 'rollcall' }, agent: false, signal },
+    host: address,
+    port: url.port || (isSecure ? 443 : 80),
+    path: url.pathname + url.search,
+    headers: { host: url.host, 'user-agent': 'rollcall' },
+    agent: false,
+    signal,
     ...(isSecure && { rejectUnauthorized: !isTrusting, ...(!isIP(host) && { servername: host }) }),
   });
   going.end();

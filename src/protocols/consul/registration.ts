@@ -80,7 +80,10 @@ export function registrationIn(said: Said, from: string, reach: Reach): Registra
   const { isPassing = true, ...kept }: Partial<Checks> = checks ?? {};
   const own: Own = { id, from, tags, meta: Object.keys(meta), ...kept };
   return {
-    ...{ service: name, id: rollId(id, from), port, zone: meta.zone ?? '' },
+    service: name,
+    id: rollId(id, from),
+    port,
+    zone: meta.zone ?? '',
     address: textIn(said, 'Address'),
     tags: rollTags(own, meta),
     state: isPassing ? 'UP' : 'DOWN',

@@ -12,14 +12,21 @@ import { partyOf } from './query-options.js';
 
 /** Whoever gets any of these goes on with the list that he has. All others are 500. */
 const STATUS: Partial<Record<ErrorCode, number>> = {
-  ...{ INVALID_ARGUMENT: 400, TOO_LARGE: 413, DENIED: 403, UNAUTHENTICATED: 403 },
-  ...{ UNIMPLEMENTED: 501, OVERLOADED: 429, NO_NODE: 404, ID_IN_USE: 409 },
+  INVALID_ARGUMENT: 400,
+  TOO_LARGE: 413,
+  DENIED: 403,
+  UNAUTHENTICATED: 403,
+  UNIMPLEMENTED: 501,
+  OVERLOADED: 429,
+  NO_NODE: 404,
+  ID_IN_USE: 409,
 };
 
 /** What programs of Consul's users also ask for. They are told where there is something like it. */
 const ELSEWHERE: readonly GuestRoute[] = ['/v1/kv/*', '/v1/session/*', '/v1/txn'].flatMap((path) =>
   (['GET', 'PUT', 'DELETE'] as const).map((verb) => ({
-    ...{ verb, path },
+    verb,
+    path,
     answer: () => {
       throw new RollcallError(
         'UNIMPLEMENTED',

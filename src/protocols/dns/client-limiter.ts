@@ -8,8 +8,14 @@ import type { Reply } from './wire/reply.js';
 
 /** This machine, and networks that the internet does not lead to. */
 export const NEAR = [
-  ...['127.0.0.0/8', '10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '169.254.0.0/16'],
-  ...['::1', 'fc00::/7', 'fe80::/10'],
+  '127.0.0.0/8',
+  '10.0.0.0/8',
+  '172.16.0.0/12',
+  '192.168.0.0/16',
+  '169.254.0.0/16',
+  '::1',
+  'fc00::/7',
+  'fe80::/10',
 ].join(',');
 
 /** Undefined: one of them is no address, nor a range of them. */

@@ -60,7 +60,10 @@ export class DnsDoor {
     this.askers = new Askers(rangesIn(choices.from ?? NEAR) ?? []);
     const own = (choices.zone ?? USUAL_ZONE).toLowerCase();
     this.#zone = new Zone({
-      ...{ service, rolls: this.#rolls, kept, directory: this.#directory },
+      service,
+      rolls: this.#rolls,
+      kept,
+      directory: this.#directory,
       zones: beside.includes('consul') ? [own, CONSUL_ZONE] : [own],
       ttl: Math.round((parseDuration(choices.ttl ?? '') ?? USUAL_TTL_MS) / 1_000),
     });

@@ -132,10 +132,19 @@ function hashOf(instances: readonly Instance[]): string {
 function plainFields(described: Described) {
   const { id, app, service, hostName, ipAddr, status, urls, updatedAt, dirtyAt } = described;
   return {
-    ...{ instanceId: id, hostName, app, ipAddr, status, countryId: 1 },
-    ...{ ...urls, vipAddress: service, secureVipAddress: service },
-    ...{ isCoordinatingDiscoveryServer: 'false', actionType: 'ADDED' },
-    ...{ lastUpdatedTimestamp: `${updatedAt}`, lastDirtyTimestamp: `${dirtyAt}` },
+    instanceId: id,
+    hostName,
+    app,
+    ipAddr,
+    status,
+    countryId: 1,
+    ...urls,
+    vipAddress: service,
+    secureVipAddress: service,
+    isCoordinatingDiscoveryServer: 'false',
+    actionType: 'ADDED',
+    lastUpdatedTimestamp: `${updatedAt}`,
+    lastDirtyTimestamp: `${dirtyAt}`,
   };
 }
 
@@ -156,7 +165,8 @@ function instanceJson(described: Described) {
     port: { $: port.number, '@enabled': `${port.isOn}` },
     securePort: { $: securePort.number, '@enabled': `${securePort.isOn}` },
     dataCenterInfo: { '@class': CLASS, name: 'MyOwn' },
-    ...{ leaseInfo: renewal, metadata },
+    leaseInfo: renewal,
+    metadata,
   };
 }
 
@@ -169,8 +179,12 @@ function instanceXml(described: Described): string {
   );
   const center = `<dataCenterInfo class="${CLASS}"><name>MyOwn</name></dataCenterInfo>`;
   const parts = [
-    ...[...fields, ...ports, element('overriddenstatus', 'UNKNOWN'), center],
-    ...[group('leaseInfo', described.renewal), group('metadata', described.metadata)],
+    ...fields,
+    ...ports,
+    element('overriddenstatus', 'UNKNOWN'),
+    center,
+    group('leaseInfo', described.renewal),
+    group('metadata', described.metadata),
   ];
   return `<instance>${parts.join('')}</instance>`;
 }

@@ -30,12 +30,18 @@ const RENEWAL_SECONDS = 30;
 export type Status = 'UP' | 'STARTING' | 'DOWN' | 'OUT_OF_SERVICE';
 
 const STATUS: Readonly<Record<InstanceState, Status>> = {
-  ...{ UP: 'UP', STARTING: 'STARTING', DOWN: 'DOWN', DRAINING: 'OUT_OF_SERVICE' },
+  UP: 'UP',
+  STARTING: 'STARTING',
+  DOWN: 'DOWN',
+  DRAINING: 'OUT_OF_SERVICE',
 };
 
 const STATE: Readonly<Record<string, InstanceState>> = {
-  ...{ UP: 'UP', STARTING: 'STARTING', UNKNOWN: 'STARTING' },
-  ...{ DOWN: 'DOWN', OUT_OF_SERVICE: 'DRAINING' },
+  UP: 'UP',
+  STARTING: 'STARTING',
+  UNKNOWN: 'STARTING',
+  DOWN: 'DOWN',
+  OUT_OF_SERVICE: 'DRAINING',
 };
 
 /** The status of an element of `effectiveInstances`: UP only if it receives traffic. */
@@ -111,8 +117,13 @@ export function describe(instance: Instance): Described {
   const { homePageUrl, statusPageUrl, healthCheckUrl } = kept;
   const urls = { homePageUrl: homePageUrl ?? `${instance.url}/`, statusPageUrl, healthCheckUrl };
   return {
-    ...{ app: service.toUpperCase(), service, id, port, isSecure: protocol === 'https' },
-    ...{ hostName: kept.hostName ?? address, ipAddr: kept.ipAddr ?? address },
+    app: service.toUpperCase(),
+    service,
+    id,
+    port,
+    isSecure: protocol === 'https',
+    hostName: kept.hostName ?? address,
+    ipAddr: kept.ipAddr ?? address,
     status: statusOf(instance),
     metadata: {
       // Java clients read "@class" as the name of a class to load.
@@ -156,7 +167,10 @@ export function registrationIn(app: string, said: Said) {
   const { weight, tags } = weightIn(metadata);
   const kept = keptFrom(said, { hostName, ipAddr });
   return {
-    ...{ service: app.toLowerCase(), id, port, zone },
+    service: app.toLowerCase(),
+    id,
+    port,
+    zone,
     address: addressOf(hostName, ipAddr),
     protocol: isSecure ? 'https' : 'http',
     ...(weight !== undefined && { weight }),

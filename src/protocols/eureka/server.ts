@@ -72,8 +72,12 @@ const BELOW_APPS = [
 const ROOTS = ['/eureka', '/eureka/v2'];
 
 const STATUS: Partial<Record<ErrorCode, number>> = {
-  ...{ INVALID_ARGUMENT: 400, TOO_LARGE: 413, DENIED: 403, UNAUTHENTICATED: 401 },
-  ...{ ID_IN_USE: 409, UNIMPLEMENTED: 404 },
+  INVALID_ARGUMENT: 400,
+  TOO_LARGE: 413,
+  DENIED: 403,
+  UNAUTHENTICATED: 401,
+  ID_IN_USE: 409,
+  UNIMPLEMENTED: 404,
 };
 
 export const EUREKA: GuestApi = {

@@ -48,7 +48,9 @@ export async function openGrpcDoor(
   const given = { service, metrics, logger, tls, ownerHash, examiner };
   const shared = createContext({ ...given, ports: portsOf(time) });
   const server = new WireServer({
-    ...{ everyMs, timeoutMs, time },
+    everyMs,
+    timeoutMs,
+    time,
     messageBytesMax: REQUEST_BYTES_MAX + REQUEST_SLACK_BYTES,
     streamsMax: STREAMS_PER_CONNECTION_MAX,
     sessionMegabytes: SESSION_MEMORY_MB,

@@ -59,7 +59,8 @@ export async function openGuestDoor(context: DoorContext, api: GuestApi): Promis
   const server = createServer(TIMEOUTS, oneByOne(answer, unread));
   server.timeout = HTTP_UNREAD_MS_MAX;
   const listening = await listenForClients(context, {
-    ...{ name: api.name, protocols: ['http/1.1'] },
+    name: api.name,
+    protocols: ['http/1.1'],
     welcome: (client) => {
       desk.clients.set(client.socket, client);
       client.socket.once('close', () => desk.clients.delete(client.socket));
@@ -124,11 +125,19 @@ class Desk {
     this.#api = api;
     this.#hosts = new HostCheck(context);
     this.#bearers = new Bearers({
-      ...{ member, access: service.access, ownerHash, metrics, logger, ports },
+      member,
+      access: service.access,
+      ownerHash,
+      metrics,
+      logger,
+      ports,
     });
     const kept = new KeptRegistrations({ ...given, namespace: context.choices?.namespace });
     this.backing = {
-      ...{ service, time, rolls: new Rolls(given), kept },
+      service,
+      time,
+      rolls: new Rolls(given),
+      kept,
       run: (operation, message, party) =>
         converse(given, { party, timeoutMs: 0 }, (talk) => talk.run(operation, message)),
     };
@@ -191,7 +200,11 @@ class Desk {
     const misdirected = this.#hosts.validate(incoming, identities);
     if (misdirected !== undefined) throw misdirected;
     return {
-      ...{ names: c.req.param(), query, headers, identities, address },
+      names: c.req.param(),
+      query,
+      headers,
+      identities,
+      address,
       text: async () => {
         const body = await readBody(incoming, this.#bodies, HTTP_BODY_BYTES_MAX);
         // A client can delay its body until its token has expired or was replaced.

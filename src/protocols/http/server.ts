@@ -94,7 +94,10 @@ function letIn(
 ): Entrance {
   const [speak] = server.listeners('connection');
   const entrance = new Entrance({
-    ...{ tls, logger, time, protocols: ['h2', 'http/1.1'] },
+    tls,
+    logger,
+    time,
+    protocols: ['h2', 'http/1.1'],
     welcome: (guest) => {
       const { socket } = guest;
       if (!(socket instanceof TLSSocket)) plain.add(socket);

@@ -39,12 +39,15 @@ export class ZooKeeperDoor {
       for (const connection of connections) connection.shownAnew(paths, revision);
     });
     this.#context = {
-      ...{ service, metrics, ports },
+      service,
+      metrics,
+      ports,
       sessionTimeoutMsMax: parseDuration(longest ?? '') ?? ZOOKEEPER_SESSION_TIMEOUT_MS_MAX,
       counts: new Counts(),
       doubts: new Doubts(() => isLed(service.status()), ports),
       passwords: new Passwords(),
-      ...{ connections, enabled: this.#enabled },
+      connections,
+      enabled: this.#enabled,
       writer: new ReplyWriter(),
       fault: faultsTo(logger, 'a ZooKeeper connection ended by an internal error'),
     };

@@ -54,8 +54,17 @@ interface Shown {
 
 /** A key that verifies must not sign: with a shared secret, or none, anybody could make tokens. */
 const ALGORITHMS = [
-  ...['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512'],
-  ...['ES256', 'ES384', 'ES512', 'EdDSA', 'Ed25519'],
+  'RS256',
+  'RS384',
+  'RS512',
+  'PS256',
+  'PS384',
+  'PS512',
+  'ES256',
+  'ES384',
+  'ES512',
+  'EdDSA',
+  'Ed25519',
 ];
 
 const UNPROVEN = 'no issuer that this cluster trusts has signed this JWT for it';
@@ -149,7 +158,9 @@ export class JwtBearers {
     const { name, rule } = issuer;
     const { errors } = await import('jose');
     const terms = {
-      ...{ issuer: rule.issuer, audience: rule.audience, algorithms: ALGORITHMS },
+      issuer: rule.issuer,
+      audience: rule.audience,
+      algorithms: ALGORITHMS,
       clockTolerance: JWT_LEEWAY_MS / 1000,
       currentDate: new Date(this.#ports.wallMs()),
       requiredClaims: ['exp', 'sub'],

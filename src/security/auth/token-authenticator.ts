@@ -79,7 +79,8 @@ export class Bearers {
     const { access, logger, ports } = terms;
     this.#terms = terms;
     this.#jwts = new JwtBearers({
-      ...{ access, logger },
+      access,
+      logger,
       nowMs: () => ports.nowMs(),
       wallMs: () => ports.wallMs(),
     });

@@ -54,7 +54,12 @@ interface Changes {
 }
 
 const MARK: Sender = {
-  ...{ kind: 'skip', session: NO_SESSION, epoch: 0, seq: 0, ackedSeq: 0, identities: [] },
+  kind: 'skip',
+  session: NO_SESSION,
+  epoch: 0,
+  seq: 0,
+  ackedSeq: 0,
+  identities: [],
 };
 /** Without a quorum no mark is applied. Then the change goes into the log whole, where the rules decide. */
 const PATIENCE_MS = 1_000;
@@ -167,8 +172,12 @@ interface CertaintyPorts extends Pick<SecondAskingPorts, 'clock' | 'host'> {
 const JUDGEMENT_MS = 200;
 /** Answered when this member has applied all that was acknowledged by now. */
 export const CERTAIN_READ: ReadRequest = {
-  ...{ type: 'read', id: 0, timeoutMs: 0, consistency: 'linearizable' },
-  ...{ query: { type: 'stat', path: ROOT }, floor: asRevision(0) },
+  type: 'read',
+  id: 0,
+  timeoutMs: 0,
+  consistency: 'linearizable',
+  query: { type: 'stat', path: ROOT },
+  floor: asRevision(0),
 };
 
 /**

@@ -77,10 +77,14 @@ export function joinClients(
   };
   const secondAsking = new SecondAsking({ ...ports, host });
   const certainty = createCertainty({ ...ports, reads, host });
-  const asked = { gate, secondAsking, reads, reports, sessions, watches, calls };
-  const intake = new Intake({ ...ports, ...asked }, limits);
+  const shared = { gate, reads, reports, sessions, watches, calls };
+  const intake = new Intake({ ...ports, ...shared, secondAsking }, limits);
   return {
-    ...{ gate, watches, counts, calls, reports, reads, intake, certainty, sessions, pulse },
+    ...shared,
+    counts,
+    intake,
+    certainty,
+    pulse,
     routing,
     callCounts,
     healthOf,

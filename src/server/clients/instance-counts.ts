@@ -132,7 +132,11 @@ interface Entry {
 }
 
 const FIELDS = {
-  ...{ UP: 'up', STARTING: 'starting', DRAINING: 'draining', DOWN: 'down', SUSPECT: 'suspect' },
+  UP: 'up',
+  STARTING: 'starting',
+  DRAINING: 'draining',
+  DOWN: 'down',
+  SUSPECT: 'suspect',
 } as const satisfies Record<ShownState, Exclude<keyof StateCounts, 'since'>>;
 
 /** Of the node of a service, which holds its settings. */

@@ -87,7 +87,9 @@ export function aloneAfter(
   const { act: _, barred: before, ...lasting } = configuration;
   const barred = before?.filter((name) => name !== self.name) ?? [];
   return {
-    ...{ ...lasting, voters: [self], learners: [] },
+    ...lasting,
+    voters: [self],
+    learners: [],
     ...(barred.length > 0 && { barred }),
     ...(act && { act: { ...act, why: act.why.slice(0, WHY_LENGTH_MAX) } }),
   };

@@ -229,7 +229,12 @@ export class DepartureCounts {
     const known = this.#services.get(service) ?? this.#services.get(name);
     if (known !== undefined) return known;
     const counts = {
-      ...{ closed: 0, disconnected: 0, expired: 0, deregistered: 0, revoked: 0, restored: 0 },
+      closed: 0,
+      disconnected: 0,
+      expired: 0,
+      deregistered: 0,
+      revoked: 0,
+      restored: 0,
       replaced: 0,
     };
     this.#services.set(name, counts);

@@ -123,7 +123,10 @@ export function createReader(
     const { current, limit, opened, refused } = connections;
     return {
       serves: member.status().history,
-      ...{ term, commitIndex, appliedIndex, role },
+      term,
+      commitIndex,
+      appliedIndex,
+      role,
       lastIndex: raft.lastIndex,
       followers: raft.followers.map(({ id, matchIndex }) => {
         return { name: core.peers.nameOf(id), lag: raft.lastIndex - matchIndex };

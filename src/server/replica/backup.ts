@@ -88,7 +88,10 @@ function headOf({ service, clock }: BackupPorts, bytes: Uint8Array): Uint8Array 
   const { history, cluster, self } = service.status();
   const meta = decodeCheckpointMeta(bytes)!;
   return encodeBackupHead({
-    ...{ cluster, history, member: self.name },
-    ...{ takenMs: Math.round(clock.wallMs()), meta },
+    cluster,
+    history,
+    member: self.name,
+    takenMs: Math.round(clock.wallMs()),
+    meta,
   });
 }

@@ -148,9 +148,20 @@ interface WayPoint {
 
 const NO_REVISION = asRevision(0);
 const BARE: Omit<NodeStat, 'kind' | 'owner'> = {
-  ...{ createRevision: NO_REVISION, modifyRevision: NO_REVISION, childrenRevision: NO_REVISION },
-  ...{ createTime: 0, modifyTime: 0, ttlMs: 0, version: 0, aclVersion: 0, createCount: 0 },
-  ...{ childCount: 0, dataLength: 0, ordinal: 0, sequence: 0, incarnation: NO_REVISION },
+  createRevision: NO_REVISION,
+  modifyRevision: NO_REVISION,
+  childrenRevision: NO_REVISION,
+  createTime: 0,
+  modifyTime: 0,
+  ttlMs: 0,
+  version: 0,
+  aclVersion: 0,
+  createCount: 0,
+  childCount: 0,
+  dataLength: 0,
+  ordinal: 0,
+  sequence: 0,
+  incarnation: NO_REVISION,
 };
 
 /**

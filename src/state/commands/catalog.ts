@@ -24,7 +24,12 @@ export function applyRegister(body: Register, work: Work): Outcome {
   const stat =
     holder === undefined
       ? work.create(ensureService(body.service, work), {
-          ...{ path, data, owner, ttlMs: 0, acl: [], incarnation: work.revision },
+          path,
+          data,
+          owner,
+          ttlMs: 0,
+          acl: [],
+          incarnation: work.revision,
           kind: body.isStatic ? 'persistent' : 'ephemeral',
         })
       : work.takeOver(holder, { data, owner, place: { address, port } });

@@ -274,7 +274,12 @@ export async function askPeer(question: PassedQuestion, asking: Asking): Promise
   const request = { ...toMessage(history), ...question };
   const { name: wanted, peerAddress: address } = peer;
   const asked = askOnce({
-    ...{ address, wanted, method: PEER_SERVICE.Forward, request, timeoutMs, prover },
+    address,
+    wanted,
+    method: PEER_SERVICE.Forward,
+    request,
+    timeoutMs,
+    prover,
   });
   let stopWaiting = (): void => {};
   const silent = new Promise<never>((_, reject) => {

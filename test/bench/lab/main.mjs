@@ -26,7 +26,9 @@ function toJson({ rate, seconds, servers }, results) {
     cpu: cpus()[0]?.model.trim() ?? 'unknown',
     cores: cpus().length,
     load: Number(loadavg()[0].toFixed(1)),
-    ...{ rate, seconds, servers },
+    rate,
+    seconds,
+    servers,
   };
   // JSON knows no infinity: what never came is null.
   return `${JSON.stringify({ about, results }, rounded, 1)}\n`;

@@ -30,14 +30,17 @@ export function measure({ seen, marks, places }, { scenario, contender, seconds 
   const lag = percentiles(requests.lagMs);
   const well = places.filter((place) => place !== scenario.sick);
   return {
-    ...{ scenario: scenario.name, contender, ...outcome(requests, warmMs) },
+    scenario: scenario.name,
+    contender,
+    ...outcome(requests, warmMs),
     ...during,
     p99Before: before.p99,
     p99Times: during.p99 / before.p99,
     spread: spreadOf(attempts, fault, well),
     attemptsEach: attempts.atMs.length / requests.atMs.length,
     ...stays({ attempts, marks, scenario, seconds, places }),
-    ...{ lagP99: lag.p99, isCallerBusy: lag.p99 > LAG_MS_MAX },
+    lagP99: lag.p99,
+    isCallerBusy: lag.p99 > LAG_MS_MAX,
     reasons: sumOf(seen.flatMap(({ reasons }) => Object.entries(reasons ?? {}))),
     notes: seen.flatMap(({ notes }) => notes ?? []).slice(0, 100),
     marks,

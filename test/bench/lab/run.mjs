@@ -34,7 +34,11 @@ export async function runOnce(world, { scenario, contender, rate, seconds }) {
 function configOf({ cluster, fleet, folder }, { scenario, seconds, hop, fixed, ...rest }) {
   const { contender, rate } = rest;
   return {
-    ...{ contender, rate, fixed, places: fleet.places, living: fleet.living.length },
+    contender,
+    rate,
+    fixed,
+    places: fleet.places,
+    living: fleet.living.length,
     endpoints: cluster.endpoints,
     hopPort: hop?.port,
     balancing: scenario.balancingFor?.(seconds),

@@ -14,8 +14,15 @@ const PARENT = '/bench-greedy';
 const OTHERS = 20;
 const FULL = Buffer.alloc(1024 * 1024 - 1024, 'x');
 const KINDS = [
-  ...['everything', 'large values', 'small writes', 'refused writes', 'unread answers'],
-  ...['connections', 'watches', 'sessions', 'broken calls'],
+  'everything',
+  'large values',
+  'small writes',
+  'refused writes',
+  'unread answers',
+  'connections',
+  'watches',
+  'sessions',
+  'broken calls',
 ];
 /** What the greedy one has begun is over then, and he is at work again. */
 const SETTLE_MS = 2_000;

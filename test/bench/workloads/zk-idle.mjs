@@ -77,7 +77,9 @@ function together(answers) {
   const all = (name) => answers.map((answer) => answer[name]);
   const sum = (name) => all(name).reduce((total, value) => total + value, 0);
   return {
-    ...{ moved: sum('moved'), away: sum('away'), lost: sum('lost') },
+    moved: sum('moved'),
+    away: sum('away'),
+    lost: sum('lost'),
     longestAwayMs: Math.max(...all('longestAwayMs')),
     generatorCpu: Math.max(...all('generatorCpu')),
   };

@@ -71,12 +71,18 @@ async function startStore(): Promise<{ readonly port: number; readonly run: () =
   start(etcd, ['--listen-client-urls', url, '--advertise-client-urls', url, ...peers]);
   const run = () =>
     start(server, [
-      ...[`--etcd-servers=${url}`, '--bind-address=127.0.0.1', `--secure-port=${port}`],
-      ...['--tls-cert-file=server.crt', '--tls-private-key-file=server.key'],
-      ...['--token-auth-file=tokens', '--authorization-mode=RBAC'],
-      ...['--service-account-issuer=https://here', '--service-account-key-file=accounts.key'],
+      `--etcd-servers=${url}`,
+      '--bind-address=127.0.0.1',
+      `--secure-port=${port}`,
+      '--tls-cert-file=server.crt',
+      '--tls-private-key-file=server.key',
+      '--token-auth-file=tokens',
+      '--authorization-mode=RBAC',
+      '--service-account-issuer=https://here',
+      '--service-account-key-file=accounts.key',
       '--service-account-signing-key-file=accounts.key',
-      ...['--advertise-address=10.0.0.9', '--endpoint-reconciler-type=none'],
+      '--advertise-address=10.0.0.9',
+      '--endpoint-reconciler-type=none',
       '--service-cluster-ip-range=10.96.0.0/16',
     ]);
   return { port, run };
@@ -115,9 +121,11 @@ const ENDS = { ready: false, serving: true, terminating: true };
 
 const sliceOf = (name: string, pods: Readonly<Record<string, object>>) => ({
   metadata: { name, labels: { 'kubernetes.io/service-name': 'web' } },
-  ...{ addressType: 'IPv4', ports: [{ name: 'http', port: 8080 }] },
+  addressType: 'IPv4',
+  ports: [{ name: 'http', port: 8080 }],
   endpoints: Object.entries(pods).map(([pod, conditions]) => ({
-    ...{ addresses: [`10.0.0.${pod.charCodeAt(0)}`], conditions },
+    addresses: [`10.0.0.${pod.charCodeAt(0)}`],
+    conditions,
     targetRef: { kind: 'Pod', name: pod, uid: 'one' },
   })),
 });

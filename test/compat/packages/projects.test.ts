@@ -20,15 +20,16 @@ const BLOCKS = blocksOf('docs/guides/packages.md');
 /** It comes with the test runner. */
 const VITE = fileURLToPath(new URL('../../../node_modules/vite/bin/vite.js', import.meta.url));
 const PACKAGES = [
-  ...[
-    'esbuild@0.28.2',
-    'ts-node@10.9.2',
-    'typescript@5.9.3',
-    '@types/node@20.19.24',
-    'jest@30.5.2',
-  ],
-  ...['@nestjs/core@11.2.14', '@nestjs/common@11.2.14', '@nestjs/platform-express@11.2.14'],
-  ...['reflect-metadata@0.2.2', 'rxjs@7.8.2'],
+  'esbuild@0.28.2',
+  'ts-node@10.9.2',
+  'typescript@5.9.3',
+  '@types/node@20.19.24',
+  'jest@30.5.2',
+  '@nestjs/core@11.2.14',
+  '@nestjs/common@11.2.14',
+  '@nestjs/platform-express@11.2.14',
+  'reflect-metadata@0.2.2',
+  'rxjs@7.8.2',
 ];
 const INSTALL_MS = 600_000;
 const WITHIN_MS = 120_000;

@@ -378,7 +378,12 @@ describe('services and sessions', () => {
       'revoke',
       'drain',
       'undrain',
-      ...['drain', 'drain', 'drain', 'undrain', 'undrain', 'undrain'],
+      'drain',
+      'drain',
+      'drain',
+      'undrain',
+      'undrain',
+      'undrain',
       ...Array.from({ length: 5 }, () => 'settings'),
     ]);
     expect(acts[0]!.why).toBe('bad build');

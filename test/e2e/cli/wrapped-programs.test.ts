@@ -239,16 +239,17 @@ describe('without a cluster', () => {
     const others = (await freePorts(2)).map(String) as [string, string];
     const [peer, http] = others;
     const member = processes.start(
-      ...[
-        'serve',
-        '--name',
-        'r1',
-        '--data-dir',
-        folder,
-        '--initial-members',
-        `r1=127.0.0.1:${peer}`,
-      ],
-      ...['--client-port', String(base), '--http-port', http],
+      'serve',
+      '--name',
+      'r1',
+      '--data-dir',
+      folder,
+      '--initial-members',
+      `r1=127.0.0.1:${peer}`,
+      '--client-port',
+      String(base),
+      '--http-port',
+      http,
     );
     await said(member, 'ready');
     const own = connect([endpoint]);

@@ -227,7 +227,10 @@ test(
     must(commandOf(blocks, 'grpc_tools').replace('python3', python!), { cwd });
     write(cwd, 'subscribe.py', programOf(blocks, 'subscribe.py'));
     const command = ({ endpoints }: TestCluster) => [
-      ...[python!, '-u', 'subscribe.py', 'web'],
+      python!,
+      '-u',
+      'subscribe.py',
+      'web',
       ...endpoints,
     ];
     const told = [/first:1'\]$/, /below:1'\]$/, /above:1'\]$/] as const;

@@ -41,9 +41,16 @@ afterAll(async () => {
 });
 
 const PLACES = [
-  ...['now', 'services', 'services/web?open=host2-8080', 'services/web?tab=left'],
-  ...['services/web?tab=callers', 'services/web?tab=settings', 'values/config/limits', 'events'],
-  ...['cluster', 'find?text=web'],
+  'now',
+  'services',
+  'services/web?open=host2-8080',
+  'services/web?tab=left',
+  'services/web?tab=callers',
+  'services/web?tab=settings',
+  'values/config/limits',
+  'events',
+  'cluster',
+  'find?text=web',
 ];
 
 test.each(PLACES)('%s can be read by everybody, in any width and colour', async (place) => {

@@ -6,7 +6,9 @@ import type { Target } from '../target.js';
 
 const seeds = (['A', 'SRV', 'AXFR'] as const).map((type) =>
   encode({
-    ...{ type: 'query', id: 1, questions: [{ type, name: '_web._tcp.rollcall.internal' }] },
+    type: 'query',
+    id: 1,
+    questions: [{ type, name: '_web._tcp.rollcall.internal' }],
     additionals: [{ type: 'OPT', name: '.', udpPayloadSize: 1232, flags: 0, options: [] } as never],
   }),
 );

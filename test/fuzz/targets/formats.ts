@@ -147,7 +147,10 @@ const meta: Target = {
 };
 
 const HEAD = {
-  ...{ cluster: 'shop', history: HELLO.history, member: 'r1', takenMs: 1_790_000_000_000 },
+  cluster: 'shop',
+  history: HELLO.history,
+  member: 'r1',
+  takenMs: 1_790_000_000_000,
   meta: metaAt(7),
 };
 

@@ -168,5 +168,11 @@ const certificateNames: Target = {
 };
 
 export const TEXTS: readonly Target[] = [
-  ...[path, address, amounts, configuration, settings, instance, certificateNames],
+  path,
+  address,
+  amounts,
+  configuration,
+  settings,
+  instance,
+  certificateNames,
 ];

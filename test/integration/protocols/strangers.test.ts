@@ -107,8 +107,10 @@ describe('the port for clients', () => {
       session.on('error', () => {});
       for (let calls = 0; calls < 40; calls++) {
         const call = session.request({
-          ...{ ':method': 'POST', ':path': services.Tree.Set.path },
-          ...{ 'content-type': 'application/grpc', te: 'trailers' },
+          ':method': 'POST',
+          ':path': services.Tree.Set.path,
+          'content-type': 'application/grpc',
+          te: 'trailers',
         });
         call.on('error', () => {}).resume();
         call.on('response', (answer) => refused.push(answer['grpc-status']));

@@ -17,7 +17,8 @@ async function open(
   const ca = await mintAuthority('demo', 1);
   const acceptor = new TlsAcceptor({
     source: new TestSource(await mint(ca, 'a'), ca.cert),
-    ...{ timeoutMs: 5_000, patienceMs: 5_000 },
+    timeoutMs: 5_000,
+    patienceMs: 5_000,
     secured: (socket) => void socket.end('welcome'),
     failed: (error) => void failures.push(String(error.code)),
     ...terms,

@@ -138,8 +138,11 @@ function absurd(from: string, to: string, term: number): PeerMessage[] {
     ...messages.map((message) => ({ type: 'raft' as const, message })),
     { type: 'sessionReport', number: 2 ** 40, touched: [session], closed: [session] },
     {
-      ...{ type: 'sessionReportReply', number: 2 ** 40, term: asTerm(term) },
-      ...{ committed: asIndex(2 ** 40), refused: [session.session] },
+      type: 'sessionReportReply',
+      number: 2 ** 40,
+      term: asTerm(term),
+      committed: asIndex(2 ** 40),
+      refused: [session.session],
     },
     { type: 'forwardReply', boot: 2 ** 40, next: 2 ** 40, accepting: false },
   ];

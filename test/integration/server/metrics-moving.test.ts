@@ -166,8 +166,14 @@ async function start(): Promise<RunningMember[]> {
       const dataDir = await mkdtemp(join(tmpdir(), 'rollcall-metrics-'));
       cleanups.push(() => rm(dataDir, { recursive: true, force: true }));
       return startMember({
-        ...{ name, dataDir, initialMembers, peerListen: peerAddress, logger: SILENT },
-        ...{ clientAddress: 'none:1', httpAddress: 'none:1', maxConnections: MAX_CONNECTIONS },
+        name,
+        dataDir,
+        initialMembers,
+        peerListen: peerAddress,
+        logger: SILENT,
+        clientAddress: 'none:1',
+        httpAddress: 'none:1',
+        maxConnections: MAX_CONNECTIONS,
         tuning: { checkpointEntries: 200, logKeptBytes: 0, historyEventsMax: 100 },
         doors: [{ listen: '127.0.0.1:0', open: openGrpcDoor }],
       });

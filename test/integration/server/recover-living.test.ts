@@ -36,8 +36,12 @@ beforeEach(async () => {
 
 const recover = (more: object = {}) =>
   recoverCluster({
-    ...{ folders: [join(folder, 'r1')], out: join(folder, 'new'), isDryRun: false, who: 'ada' },
-    ...{ clock: { wallMs: () => Date.now() }, ...more },
+    folders: [join(folder, 'r1')],
+    out: join(folder, 'new'),
+    isDryRun: false,
+    who: 'ada',
+    clock: { wallMs: () => Date.now() },
+    ...more,
   });
 
 /** A member that runs at the address of that number. */
@@ -59,7 +63,8 @@ test('a cluster whose disks were all replaced since is not recovered from an old
 test('what a damaged folder knows of the voters counts, though another one is taken', async () => {
   const later = [1, 4, 5].map((number) => ({
     id: number === 1 ? MEMBER : asMemberId(`r${number}`),
-    ...{ name: `r${number}`, peerAddress: addresses[number - 1]! },
+    name: `r${number}`,
+    peerAddress: addresses[number - 1]!,
   }));
   const founders = { voters: later, learners: [] };
   const damaged = join(folder, 'damaged');

@@ -19,7 +19,9 @@ const known = { history: firstHistory(CLUSTER), founders: [], version: 10 };
 async function open(name: string): Promise<{ transport: SocketTransport; recorder: Recorder }> {
   const self = { id: memberId(name), name };
   const transport = await createSocketTransport({
-    ...{ listen: '127.0.0.1:0', self, logger: silentLogger },
+    listen: '127.0.0.1:0',
+    self,
+    logger: silentLogger,
   });
   onTestFinished(() => transport.close());
   await transport.meet({ initialMembers: [], known });

@@ -128,8 +128,12 @@ it('whoever has the address of a dead member cannot pass on a proof that was mea
 
 it('a rehearsal under another name, at the address of a dead member, ends nobody', () => {
   const hello = (generation: number, cluster?: string) => ({
-    ...{ history: { ...firstHistory(CLUSTER), generation }, memberId: memberId('a'), name: 'a' },
-    ...{ protocolVersion: 1, proof: '', cluster },
+    history: { ...firstHistory(CLUSTER), generation },
+    memberId: memberId('a'),
+    name: 'a',
+    protocolVersion: 1,
+    proof: '',
+    cluster,
   });
   expect(isOutdated(hello(1, 'rollcall'), hello(2, 'rehearsal'))).toBe(false);
   expect(isOutdated(hello(1, 'rollcall'), hello(2, 'rollcall'))).toBe(true);

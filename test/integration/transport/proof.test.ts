@@ -371,7 +371,11 @@ it('survives bytes of any kind, and connections that break anywhere', async () =
 describe('a proof', () => {
   const introduce = (name: string, nonce: number) =>
     encodeIntroduction({
-      ...{ cluster: 'rollcall', memberId: memberId(name), name, wanted: '', hasSecret: true },
+      cluster: 'rollcall',
+      memberId: memberId(name),
+      name,
+      wanted: '',
+      hasSecret: true,
       nonce: new Uint8Array(32).fill(nonce),
     });
   const both = { dialing: introduce('a', 1), dialed: introduce('b', 2) };

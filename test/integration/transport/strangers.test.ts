@@ -143,7 +143,9 @@ describe('the peer port', () => {
     const nobody = { name: 'b', memberId: 'b', clusterId: '', protocolVersion: 1, generation: 1 };
     const question = {
       ...nobody,
-      ...{ mark: '', clusterName: 'rollcall', version: 10 },
+      mark: '',
+      clusterName: 'rollcall',
+      version: 10,
       founders: Array(100).fill(founder),
     };
     const { address } = transport;

@@ -145,7 +145,8 @@ test('all services are shown at one revision, and whoever waits is told of any c
     await server.register(service, { port: 1, address: '10.0.0.1' }, { id: 'x' });
   const first = await rolls.readAll(READER);
   expect([...first.services.keys()].filter((name) => name.startsWith('all-'))).toEqual([
-    ...['all-a', 'all-b'],
+    'all-a',
+    'all-b',
   ]);
   expect(idsOf({ instances: first.services.get('all-a')! })).toEqual(['x']);
   const next = rolls.nextOfAll(READER, { after: first.changed, ...LONG });

@@ -20,16 +20,26 @@ const service = async (name: string) => (await consul.ask(`/v1/health/service/${
 
 test('what is registered comes back as it was sent, and the roll has it for all others', async () => {
   const sent = {
-    ...{ ID: 'web/1', Name: 'web', Port: 8080, Address: '10.0.0.5', Meta: { owner: 'ann' } },
-    ...{ Tags: ['urlprefix-/a', 'version=2', 'urlprefix-/a'], Weights: { Passing: 10 } },
+    ID: 'web/1',
+    Name: 'web',
+    Port: 8080,
+    Address: '10.0.0.5',
+    Meta: { owner: 'ann' },
+    Tags: ['urlprefix-/a', 'version=2', 'urlprefix-/a'],
+    Weights: { Passing: 10 },
     Check: { TTL: LASTING, Status: 'passing', Notes: null },
   };
   expect((await register(sent)).status).toBe(200);
   expect(await service('web')).toMatchObject([
     {
       Service: {
-        ...{ ID: 'web/1', Service: 'web', Address: '10.0.0.5', Port: 8080 },
-        ...{ Tags: sent.Tags, Meta: { owner: 'ann' }, Weights: { Passing: 1_000 } },
+        ID: 'web/1',
+        Service: 'web',
+        Address: '10.0.0.5',
+        Port: 8080,
+        Tags: sent.Tags,
+        Meta: { owner: 'ann' },
+        Weights: { Passing: 1_000 },
       },
       Checks: [{ CheckID: 'service:web/1', Status: 'passing' }],
     },

@@ -33,8 +33,12 @@ test("an instance has all that Consul's programs read", async () => {
     {
       Node: { Node: '10.0.0.1', Address: '10.0.0.1', Datacenter: 'dc1' },
       Service: {
-        ...{ ID: 'a', Service: 'web', Address: '10.0.0.1', Port: 8080 },
-        ...{ Tags: ['version=2', 'canary', 'zone=z1'], Meta: { version: '2', zone: 'z1' } },
+        ID: 'a',
+        Service: 'web',
+        Address: '10.0.0.1',
+        Port: 8080,
+        Tags: ['version=2', 'canary', 'zone=z1'],
+        Meta: { version: '2', zone: 'z1' },
         Weights: { Passing: 1 },
       },
       Checks: [{ Status: 'passing', ServiceID: 'a', ServiceName: 'web' }],

@@ -44,7 +44,11 @@ async function open(opener: DoorOpener, mode: TlsMode) {
   const { service, metrics } = member.member;
   const source = new TestSource(own, ca.cert);
   const door = await opener({
-    ...{ service, metrics, registry: metrics.registry, logger, listen: '127.0.0.1:0' },
+    service,
+    metrics,
+    registry: metrics.registry,
+    logger,
+    listen: '127.0.0.1:0',
     time: systemTime,
     tls: { source, mode, cluster: 'demo' },
   });

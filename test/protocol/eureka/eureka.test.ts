@@ -38,14 +38,24 @@ async function listed(path = '/apps/') {
 /** What the Java clients of today send, some of it null. */
 const SPRING = {
   instance: {
-    ...{ instanceId: 'h1:orders:8080', hostName: 'h1.example.org', app: 'ORDERS' },
-    ...{ ipAddr: '10.0.0.7', status: 'UP', overriddenStatus: 'UNKNOWN', sid: 'na' },
-    ...{ port: { $: 8080, '@enabled': 'true' }, securePort: { $: 443, '@enabled': 'false' } },
-    ...{ countryId: 1, dataCenterInfo: { '@class': 'x', name: 'MyOwn' } },
+    instanceId: 'h1:orders:8080',
+    hostName: 'h1.example.org',
+    app: 'ORDERS',
+    ipAddr: '10.0.0.7',
+    status: 'UP',
+    overriddenStatus: 'UNKNOWN',
+    sid: 'na',
+    port: { $: 8080, '@enabled': 'true' },
+    securePort: { $: 443, '@enabled': 'false' },
+    countryId: 1,
+    dataCenterInfo: { '@class': 'x', name: 'MyOwn' },
     leaseInfo: { renewalIntervalInSecs: 30, durationInSecs: 90, evictionTimestamp: 0 },
     metadata: { '@class': 'java.util.Collections$EmptyMap', zone: 'z1', version: '2' },
-    ...{ homePageUrl: 'http://h1.example.org:8080/', statusPageUrl: null, secureVipAddress: null },
-    ...{ lastUpdatedTimestamp: '1700000000000', lastDirtyTimestamp: '1700000000000' },
+    homePageUrl: 'http://h1.example.org:8080/',
+    statusPageUrl: null,
+    secureVipAddress: null,
+    lastUpdatedTimestamp: '1700000000000',
+    lastDirtyTimestamp: '1700000000000',
   },
 };
 
@@ -53,7 +63,11 @@ test('what a client registers is on the roll, and comes back as it was sent', as
   expect(await ask('POST', '/apps/ORDERS', SPRING)).toEqual({ status: 204, text: '' });
   const [instance] = await instancesOf('orders');
   expect(instance).toMatchObject({
-    ...{ id: 'h1:orders:8080', address: 'h1.example.org', port: 8080, zone: 'z1', state: 'UP' },
+    id: 'h1:orders:8080',
+    address: 'h1.example.org',
+    port: 8080,
+    zone: 'z1',
+    state: 'UP',
   });
   const { application, apps__hashcode: hash } = await listed();
   expect(hash).toBe('UP_1_');
@@ -62,8 +76,12 @@ test('what a client registers is on the roll, and comes back as it was sent', as
       name: 'ORDERS',
       instance: [
         {
-          ...{ instanceId: 'h1:orders:8080', app: 'ORDERS', vipAddress: 'orders' },
-          ...{ hostName: 'h1.example.org', ipAddr: '10.0.0.7', status: 'UP' },
+          instanceId: 'h1:orders:8080',
+          app: 'ORDERS',
+          vipAddress: 'orders',
+          hostName: 'h1.example.org',
+          ipAddr: '10.0.0.7',
+          status: 'UP',
           port: { $: 8080, '@enabled': 'true' },
           metadata: { zone: 'z1', version: '2' },
           leaseInfo: { durationInSecs: 90 },

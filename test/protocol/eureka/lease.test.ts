@@ -19,8 +19,12 @@ test('a Eureka lease expires after its duration unless it is renewed', async () 
   };
   for (const instanceId of ['abandoned', 'renewed']) {
     const instance = {
-      ...{ instanceId, app: 'WEB', hostName: 'web.example.org', status: 'UP' },
-      ...{ port: { $: 8080, '@enabled': 'true' }, leaseInfo: { durationInSecs: 40 } },
+      instanceId,
+      app: 'WEB',
+      hostName: 'web.example.org',
+      status: 'UP',
+      port: { $: 8080, '@enabled': 'true' },
+      leaseInfo: { durationInSecs: 40 },
     };
     await fetch(app, { method: 'POST', headers, body: JSON.stringify({ instance }) });
   }

@@ -52,7 +52,9 @@ test.each([
   const { path, requestSerialize, responseDeserialize } = services.Cluster.ForwardToMember;
   const answer = await new Promise<ForwardToMemberResponse>((resolve, reject) =>
     raw.makeUnaryRequest(
-      ...([path, requestSerialize, responseDeserialize] as const),
+      path,
+      requestSerialize,
+      responseDeserialize,
       { member: 'r2', method, request },
       (error, response) => (response ? resolve(response) : reject(error)),
     ),

@@ -170,10 +170,25 @@ test('there is an end to how many may wait, nobody takes all places, and whoever
 test('an instance as text says what the message of the API says', async () => {
   const revision = asRevision(5);
   const instance: Instance = {
-    ...{ service: 'web', id: 'a', address: 'h', port: 1, protocol: 'http', url: 'http://h:1' },
-    ...{ weight: 100, zone: 'z', tags: { a: 'b' }, state: 'UP', sequence: 1, ordinal: 0 },
-    ...{ revision, createRevision: revision, incarnation: revision, ports: { m: 2 } },
-    ...{ basePath: '', overridden: false, registeredAt: 7 },
+    service: 'web',
+    id: 'a',
+    address: 'h',
+    port: 1,
+    protocol: 'http',
+    url: 'http://h:1',
+    weight: 100,
+    zone: 'z',
+    tags: { a: 'b' },
+    state: 'UP',
+    sequence: 1,
+    ordinal: 0,
+    revision,
+    createRevision: revision,
+    incarnation: revision,
+    ports: { m: 2 },
+    basePath: '',
+    overridden: false,
+    registeredAt: 7,
   };
   const override = { action: 'drain', who: 'a', reason: 'b', until: 0, revision } as const;
   for (const one of [instance, { ...instance, override, suspect: true as const }])

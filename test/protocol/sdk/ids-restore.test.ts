@@ -23,8 +23,13 @@ const RESERVED_MS = 20_000;
 
 async function start(dataDir: string, time: FastForwardClock) {
   const member = await startMember({
-    ...{ name: 'a', dataDir, time, logger: SILENT, peerListen: '127.0.0.1:0' },
-    ...{ clientAddress: '127.0.0.1:2', httpAddress: '127.0.0.1:3' },
+    name: 'a',
+    dataDir,
+    time,
+    logger: SILENT,
+    peerListen: '127.0.0.1:0',
+    clientAddress: '127.0.0.1:2',
+    httpAddress: '127.0.0.1:3',
     initialMembers: [{ name: 'a', peerAddress: '127.0.0.1:1' }],
     doors: [{ listen: '127.0.0.1:0', open: openGrpcDoor }],
   });

@@ -15,8 +15,13 @@ test('a member closes a data directory that was open to other users, and says so
   const peerListen = `127.0.0.1:${port}`;
   const startOnce = async () => {
     const member = await startMember({
-      ...{ name: 'r1', dataDir, initialMembers: [{ name: 'r1', peerAddress: peerListen }] },
-      ...{ peerListen, clientAddress: 'none:1', httpAddress: 'none:1', doors: [] },
+      name: 'r1',
+      dataDir,
+      initialMembers: [{ name: 'r1', peerAddress: peerListen }],
+      peerListen,
+      clientAddress: 'none:1',
+      httpAddress: 'none:1',
+      doors: [],
       logger: { debug() {}, info: say, warn: say, error: say },
     });
     await member.close();

@@ -9,9 +9,14 @@ import { PATIENCE_MS } from '../../support/patience.js';
 
 const join = (port: number) =>
   askOnce({
-    ...{ address: `127.0.0.1:${port}`, method: PEER_SERVICE.Join, timeoutMs: PATIENCE_MS },
+    address: `127.0.0.1:${port}`,
+    method: PEER_SERVICE.Join,
+    timeoutMs: PATIENCE_MS,
     request: {
-      ...{ name: '', memberId: '', peerAddress: '', clusterId: '' },
+      name: '',
+      memberId: '',
+      peerAddress: '',
+      clusterId: '',
       generation: 1,
       mark: '',
     },

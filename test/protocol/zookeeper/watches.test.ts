@@ -51,9 +51,12 @@ it('each read sets a watch that tells once, in its place among the answers', asy
     set('/once', ''),
   ];
   expect(await hears(talk, both, 6)).toEqual([
-    ...[OK, OK],
-    ...['childrenChanged /once', OK],
-    ...['dataChanged /once', OK],
+    OK,
+    OK,
+    'childrenChanged /once',
+    OK,
+    'dataChanged /once',
+    OK,
   ]);
   talk.close();
 });
@@ -81,11 +84,7 @@ it('the end of a node is told once to who watches its data and its children, and
     [...watches, children('/above', true), remove('/above/below'), remove('/above')],
     7,
   );
-  expect(heard).toEqual([
-    ...[OK, OK, OK],
-    ...['deleted /above/below', 'childrenChanged /above', OK],
-    OK,
-  ]);
+  expect(heard).toEqual([OK, OK, OK, 'deleted /above/below', 'childrenChanged /above', OK, OK]);
   talk.close();
 });
 
@@ -132,8 +131,12 @@ it('a transaction is told operation by operation', async () => {
   await hears(talk, [create('/many'), exists('/many/a', true), addWatch('/many', false)], 3);
   const operations = [create('/many/a'), set('/many', '1'), remove('/many/a'), remove('/many')];
   expect(await hears(talk, [transaction(...operations)], 6)).toEqual([
-    ...['created /many/a', 'childrenChanged /many', 'dataChanged /many'],
-    ...['childrenChanged /many', 'deleted /many', OK],
+    'created /many/a',
+    'childrenChanged /many',
+    'dataChanged /many',
+    'childrenChanged /many',
+    'deleted /many',
+    OK,
   ]);
   talk.close();
 });
@@ -192,8 +195,12 @@ it('who comes back is told at once what has changed, and the other watches stand
     child: ['/b/child', '/b/quiet', '/b/gone'],
   };
   expect(await hears(after, [setWatches(zxid, watched)], 6)).toEqual([
-    ...['dataChanged /b/data', 'deleted /b/gone', 'created /b/new'],
-    ...['childrenChanged /b/child', 'deleted /b/gone', OK],
+    'dataChanged /b/data',
+    'deleted /b/gone',
+    'created /b/new',
+    'childrenChanged /b/child',
+    'deleted /b/gone',
+    OK,
   ]);
   await hears(actor, [set('/b/same', '1'), create('/b/none'), create('/b/quiet/a')], 3);
   const rest = ['dataChanged /b/same', 'created /b/none', 'childrenChanged /b/quiet'];
@@ -243,7 +250,10 @@ it('persistent watches are told what happened while their client was away', asyn
   const watched = { persistent: ['/away'], recursive: ['/away'] };
   const heard = await hears(after, [setWatches(zxid, watched)], 5);
   expect(heard).toEqual([
-    ...['dataChanged /away', 'dataChanged /away/a', 'deleted /away/a', 'childrenChanged /away'],
+    'dataChanged /away',
+    'dataChanged /away/a',
+    'deleted /away/a',
+    'childrenChanged /away',
     OK,
   ]);
   await actor.do(...create('/away/b'));

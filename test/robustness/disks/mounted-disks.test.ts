@@ -59,7 +59,12 @@ test('a cluster is recovered, and restored from a backup, on the mounted disk it
 
   const file = join(cluster.folder, 'roll.backup');
   await promisify(execFile)(process.execPath, [
-    ...[MAIN, 'backup', 'save', file, '--endpoints', cluster.member('r1').clientAddress],
+    MAIN,
+    'backup',
+    'save',
+    file,
+    '--endpoints',
+    cluster.member('r1').clientAddress,
   ]);
   await cluster.killAll();
   const restore = ['backup', 'restore', file, '--to', disk.path, '--name', 'r1'];

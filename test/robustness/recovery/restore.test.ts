@@ -77,7 +77,14 @@ test('H14: it is restored twice under living clients, beside members of before',
   let last: number = shown.revision;
   for (const [i, more] of [[], ['--replace', 'rollcall']].entries()) {
     const restored = await processes.run(
-      ...['backup', 'restore', file, '--to', dataDir, '--name', 'r1', ...more],
+      'backup',
+      'restore',
+      file,
+      '--to',
+      dataDir,
+      '--name',
+      'r1',
+      ...more,
     );
     expect(restored).toMatchObject({ code: 0, out: mentioning('r1') });
     cluster.start('r1');

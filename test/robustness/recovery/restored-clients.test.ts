@@ -139,7 +139,14 @@ test('H14: clients of every kind live through two restores of one backup: no num
     await cluster.killAll();
     rmSync(dataDir, { recursive: true });
     const restored = await processes.run(
-      ...['backup', 'restore', file, '--to', dataDir, '--name', 'r1', ...more],
+      'backup',
+      'restore',
+      file,
+      '--to',
+      dataDir,
+      '--name',
+      'r1',
+      ...more,
     );
     expect(restored).toMatchObject({ code: 0 });
     cluster.start('r1');

@@ -47,8 +47,15 @@ export function setUp({
   });
   const session = { timeoutMs: 10_000, graceMs: 0, isLazy: true };
   const connection = new Connection({
-    ...{ links, time, random, entropy: systemEntropy },
-    ...{ session, timeoutMs: 5_000, failFast: false, label: 'test', log: NO_LOG },
+    links,
+    time,
+    random,
+    entropy: systemEntropy,
+    session,
+    timeoutMs: 5_000,
+    failFast: false,
+    label: 'test',
+    log: NO_LOG,
     ...options,
   });
   return {

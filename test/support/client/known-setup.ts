@@ -41,7 +41,9 @@ export function setUp(options: DiscoverOptions = {}, saved?: SavedRolls, time = 
   const stream = { history: 'c1.1', startWatch: ignore, stopWatch: ignore, checkAge: ignore };
   const made: TreeWatch[] = [];
   const host = {
-    ...{ time, log, saved },
+    time,
+    log,
+    saved,
     watch: (path: string, signal: AbortSignal | undefined) => {
       made.push(new TreeWatch(stream, path, { scope: 'subtree', signal }));
       return made[0]!;
@@ -100,7 +102,10 @@ export function events(
   { ids, cause = 'expiry' }: { readonly ids: string; readonly cause?: string },
 ): wire.WatchResponse {
   const all = nodes(ids).map((each) => ({
-    ...{ type: TYPES[type], node: each, cause, override: undefined },
+    type: TYPES[type],
+    node: each,
+    cause,
+    override: undefined,
   }));
   return { events: { revision, events: all } } as never;
 }

@@ -31,12 +31,18 @@ export function anyConfiguration(): fc.Arbitrary<Configuration> {
   );
   const act = fc.record({
     action: fc.constantFrom(...MEMBERSHIP_AUDIT_ACTIONS),
-    ...{ subject: fc.string({ maxLength: 40 }), who: fc.string(), why: fc.string() },
+    subject: fc.string({ maxLength: 40 }),
+    who: fc.string(),
+    why: fc.string(),
   });
   return fc
     .tuple(
-      ...([members, fc.nat(9), fc.array(anyId(), { maxLength: 3 }), barred] as const),
-      ...([fc.nat(7), fc.option(act, { nil: undefined })] as const),
+      members,
+      fc.nat(9),
+      fc.array(anyId(), { maxLength: 3 }),
+      barred,
+      fc.nat(7),
+      fc.option(act, { nil: undefined }),
     )
     .map(([members, voters, removed, barred, target, act]) => ({
       voters: members.slice(0, voters),

@@ -37,15 +37,21 @@ function anyMembershipRequest(): fc.Arbitrary<MembershipRequest> {
   return fc.oneof(
     fc.record({
       action: fc.constant('upgrade' as const),
-      ...{ isAuto: fc.boolean(), isDryRun: fc.boolean(), by },
+      isAuto: fc.boolean(),
+      isDryRun: fc.boolean(),
+      by,
     }),
     fc.record({
       action: fc.constant('voters' as const),
-      ...{ count: fc.nat(), isDryRun: fc.boolean(), by },
+      count: fc.nat(),
+      isDryRun: fc.boolean(),
+      by,
     }),
     fc.record({
       action: fc.constantFrom(...MEMBER_ACTIONS),
-      ...{ name: anyText(), isDryRun: fc.boolean(), by },
+      name: anyText(),
+      isDryRun: fc.boolean(),
+      by,
     }),
     fc.record({
       action: fc.constant('join' as const),

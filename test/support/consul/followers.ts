@@ -98,7 +98,9 @@ const traefik: Start = (command, { folder, address, ports: [port, own] }) => {
     providers: {
       consulCatalog: {
         endpoint: { address },
-        ...{ watch: true, refreshInterval: '1s', defaultRule: 'PathPrefix(`/`)' },
+        watch: true,
+        refreshInterval: '1s',
+        defaultRule: 'PathPrefix(`/`)',
       },
     },
   };
@@ -113,5 +115,10 @@ const traefik: Start = (command, { folder, address, ports: [port, own] }) => {
 };
 
 export const FOLLOWERS: Readonly<Record<keyof Programs, Start>> = {
-  ...{ go: printing, python: printing, npm: printing, template, prometheus, traefik },
+  go: printing,
+  python: printing,
+  npm: printing,
+  template,
+  prometheus,
+  traefik,
 };

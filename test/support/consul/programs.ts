@@ -88,7 +88,13 @@ export async function fromConda(
 ): Promise<readonly string[]> {
   const home = join(folder, name);
   await run('micromamba', [
-    ...['create', '-y', '--no-deps', '-p', home, '-c', 'conda-forge'],
+    'create',
+    '-y',
+    '--no-deps',
+    '-p',
+    home,
+    '-c',
+    'conda-forge',
     `${name}=${version}`,
   ]);
   return [join(home, 'bin', program)];

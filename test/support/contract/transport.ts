@@ -181,8 +181,10 @@ export function describeTransport(name: string, create: () => Promise<Transports
         return Uint8Array.of(4, 5);
       };
       const question = {
-        ...{ question: Uint8Array.of(1, 2), client: '10.0.0.9:4711' },
-        ...{ proven: ['cert:ann', 'token:web'], namespace: 'shop' },
+        question: Uint8Array.of(1, 2),
+        client: '10.0.0.9:4711',
+        proven: ['cert:ann', 'token:web'],
+        namespace: 'shop',
       };
       expect([...(await a.transport.ask(b.id, question, 5_000))]).toEqual([4, 5]);
       expect(asked).toHaveLength(1);

@@ -85,6 +85,27 @@ export function focusProblems(path: string, source: string): string[] {
     });
 }
 
+const END_OF_SPREAD = /^( as const\))?\s*[,)\]}]/;
+
+/** Finds spreads of array and object literals, such as `...{ a, b }`, which only hide lines. */
+export function literalSpreadProblems(path: string, source: string): string[] {
+  const code = codeOnly(source);
+  return [...code.matchAll(/\.\.\.\(?(?=[[{])/g)]
+    .filter((found) => END_OF_SPREAD.test(code.slice(endOfLiteral(code, found.index))))
+    .map(({ index }) => code.slice(0, index).split('\n').length)
+    .map((line) => `${path}:${line}: spreads a literal; write its elements in place`);
+}
+
+/** Returns the position after the bracket that closes the first one from `start` on. */
+function endOfLiteral(code: string, start: number): number {
+  let depth = 0;
+  for (let i = start; i < code.length; i++) {
+    if ('[{'.includes(code[i]!)) depth++;
+    else if (']}'.includes(code[i]!) && --depth === 0) return i + 1;
+  }
+  return code.length;
+}
+
 export function defaultExportProblems(path: string, source: string): string[] {
   return /\bexport\s+default\b|\bas\s+default\b/.test(codeOnly(source))
     ? [`${path}: exports by default; give it a name`]

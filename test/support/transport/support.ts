@@ -87,7 +87,9 @@ export class TlsCluster {
 
   proverWith(name: string, source: CredentialSource, mode: TlsMode = 'require'): Prover {
     return new Prover({
-      ...{ self: { id: memberId(name), name }, cluster: this.name, tls: { source, mode } },
+      self: { id: memberId(name), name },
+      cluster: this.name,
+      tls: { source, mode },
     });
   }
 }

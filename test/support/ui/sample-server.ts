@@ -6,7 +6,9 @@ import { type Scene, samples } from './samples.js';
 
 const SIGN_OF_LIFE_MS = 5_000;
 const TYPES: Readonly<Record<string, string>> = {
-  ...{ html: 'text/html; charset=utf-8', js: 'text/javascript', css: 'text/css' },
+  html: 'text/html; charset=utf-8',
+  js: 'text/javascript',
+  css: 'text/css',
   svg: 'image/svg+xml',
 };
 

@@ -23,26 +23,53 @@ const DAY = 24 * 60 * MINUTE;
 
 function frame({ time }: Scene): Frame {
   return {
-    ...{ cluster: 'prod', clusterId: 'k3f9', namespace: 'default', member: 'r2', time },
+    cluster: 'prod',
+    clusterId: 'k3f9',
+    namespace: 'default',
+    member: 'r2',
+    time,
     others: [
       { name: 'r1', url: 'http://10.0.0.1:8657/ui/' },
       { name: 'r3', url: 'http://10.0.0.3:8657/ui/' },
     ],
-    ...{ revision: 48_211, leaderlessSince: 0, who: 'token:ann', isOpen: false },
+    revision: 48_211,
+    leaderlessSince: 0,
+    who: 'token:ann',
+    isOpen: false,
     may: { operate: true, write: true, readValues: true },
   };
 }
 
 function calls(perSecond: number, failures = 0): Calls {
   return {
-    ...{ perSecond, failures, failedShare: failures / (perSecond * 60) },
-    ...{ medianMs: 4, p99Ms: 38, maxMs: 1_212, callers: 38 },
+    perSecond,
+    failures,
+    failedShare: failures / (perSecond * 60),
+    medianMs: 4,
+    p99Ms: 38,
+    maxMs: 1_212,
+    callers: 38,
   };
 }
 
 const NAMES = [
-  ...['web', 'basket', 'checkout', 'catalogue', 'images', 'login', 'mail', 'payments', 'prices'],
-  ...['ratings', 'search', 'sessions', 'stock', 'taxes', 'users', 'web-admin', 'web-edge'],
+  'web',
+  'basket',
+  'checkout',
+  'catalogue',
+  'images',
+  'login',
+  'mail',
+  'payments',
+  'prices',
+  'ratings',
+  'search',
+  'sessions',
+  'stock',
+  'taxes',
+  'users',
+  'web-admin',
+  'web-edge',
 ];
 
 function counts(fields: Partial<Counts>): Counts {
@@ -68,26 +95,38 @@ export function serviceRows(scene: Scene): ServiceRow[] {
 }
 
 function happening(id: string, fields: Partial<Happening>): Happening {
-  return { ...{ id, time: 0, kind: '', text: '', who: '', why: '', place: '' }, ...fields };
+  return { id, time: 0, kind: '', text: '', who: '', why: '', place: '', ...fields };
 }
 
 function happenings({ time, isInTrouble }: Scene): Happening[] {
   const lost = happening('1', {
-    ...{ time: time - 7 * MINUTE, kind: 'lost', place: 'services/web?tab=left' },
+    time: time - 7 * MINUTE,
+    kind: 'lost',
+    place: 'services/web?tab=left',
     text: '3 instances: all of host7; disconnected; web',
   });
   return [
     ...(isInTrouble ? [lost] : []),
     happening('2', {
-      ...{ time: time - 12 * MINUTE, kind: 'change', place: 'values/config/shop/limits' },
-      ...{ text: '/config/shop/limits', who: 'token:ann', why: 'Black Friday' },
+      time: time - 12 * MINUTE,
+      kind: 'change',
+      place: 'values/config/shop/limits',
+      text: '/config/shop/limits',
+      who: 'token:ann',
+      why: 'Black Friday',
     }),
     happening('3', {
-      ...{ time: time - 13 * MINUTE, kind: 'drain', place: 'services/web-admin' },
-      ...{ text: 'web-admin/host2-8080 for 1 h', who: 'token:ann', why: 'new disk' },
+      time: time - 13 * MINUTE,
+      kind: 'drain',
+      place: 'services/web-admin',
+      text: 'web-admin/host2-8080 for 1 h',
+      who: 'token:ann',
+      why: 'new disk',
     }),
     happening('4', {
-      ...{ time: time - 14 * MINUTE, kind: 'joined', place: 'services/web-edge' },
+      time: time - 14 * MINUTE,
+      kind: 'joined',
+      place: 'services/web-edge',
       text: 'web-edge/host4-8443 at 10.0.0.4:8443',
     }),
   ];
@@ -98,14 +137,25 @@ function instances({ time, isInTrouble }: Scene): InstanceRow[] {
     const host = isInTrouble && i > 5 ? i + 2 : i + 1;
     const isDrained = i === 1;
     return {
-      ...{ id: `host${host}-8080`, state: isDrained ? 'DRAINING' : 'UP', isSuspect: false },
-      ...{ address: `10.0.0.${host}`, port: 8080, url: `http://10.0.0.${host}:8080` },
-      ...{ zone: 'abc'[i % 3]!, version: i % 4 === 3 ? '7.1.0' : '7.0.2', weight: 1 },
-      ...{ tags: { team: 'shop', commit: '4be1a72' }, joined: time - 2 * DAY, session: 4_012 + i },
+      id: `host${host}-8080`,
+      state: isDrained ? 'DRAINING' : 'UP',
+      isSuspect: false,
+      address: `10.0.0.${host}`,
+      port: 8080,
+      url: `http://10.0.0.${host}:8080`,
+      zone: 'abc'[i % 3]!,
+      version: i % 4 === 3 ? '7.1.0' : '7.0.2',
+      weight: 1,
+      tags: { team: 'shop', commit: '4be1a72' },
+      joined: time - 2 * DAY,
+      session: 4_012 + i,
       ...(isDrained
         ? {
             override: {
-              ...{ action: 'drain', until: time + 46 * MINUTE, who: 'token:ann', why: 'new disk' },
+              action: 'drain',
+              until: time + 46 * MINUTE,
+              who: 'token:ann',
+              why: 'new disk',
             },
           }
         : {}),
@@ -126,7 +176,12 @@ export function samples(scene: Scene, query: URLSearchParams): Views {
   const sum = (key: keyof Counts) => rows.reduce((total, row) => total + row[key], 0);
   const path = query.get('path') ?? '/';
   const past = (revision: number, version: number, days: number, who: string, why: string) => ({
-    ...{ revision, version, time: time - days * DAY, who, why, bytes: 78 },
+    revision,
+    version,
+    time: time - days * DAY,
+    who,
+    why,
+    bytes: 78,
   });
   const around = frame(scene);
   return {
@@ -135,14 +190,20 @@ export function samples(scene: Scene, query: URLSearchParams): Views {
       problems: scene.isInTrouble
         ? [
             {
-              ...{ level: 'broken', word: 'SHORT', since: time - 7 * MINUTE },
+              level: 'broken',
+              word: 'SHORT',
+              since: time - 7 * MINUTE,
               text: 'web has 9 of 12 instances UP',
-              ...{ cause: 'services/web?tab=left', causeText: 'Who left, and why' },
+              cause: 'services/web?tab=left',
+              causeText: 'Who left, and why',
             },
             {
-              ...{ level: 'risk', word: 'RISK', since: time - 7 * MINUTE },
+              level: 'risk',
+              word: 'RISK',
+              since: time - 7 * MINUTE,
               text: 'r3 does not answer: the next loss stops all changes',
-              ...{ cause: 'cluster', causeText: 'What to do' },
+              cause: 'cluster',
+              causeText: 'What to do',
             },
           ]
         : [],
@@ -152,41 +213,57 @@ export function samples(scene: Scene, query: URLSearchParams): Views {
       callsSilent: scene.isInTrouble ? ['r3'] : [],
       survival: 'The cluster survives the loss of 1 more member.',
       happenings: happenings(scene),
-      ...{ problemsInAll: scene.isInTrouble ? 2 : 0, unseen: '' },
+      problemsInAll: scene.isInTrouble ? 2 : 0,
+      unseen: '',
     },
     services: {
       frame: around,
       rows: matching.slice(0, 200),
-      ...{ matching: matching.length, all: rows.length, closest: ['web'] },
+      matching: matching.length,
+      all: rows.length,
+      closest: ['web'],
     },
     service: {
       frame: around,
       service: rows.find((row) => row.name === name) ?? rows[0]!,
-      ...{ instances: instances(scene), matching: scene.isInTrouble ? 9 : 12 },
+      instances: instances(scene),
+      matching: scene.isInTrouble ? 9 : 12,
       gone: scene.isInTrouble
         ? [7, 8, 9].map((port) => ({
-            ...{ id: `host7-808${port}`, address: '10.0.0.7', port: 8080 + port },
-            ...{ time: time - 7 * MINUTE, reason: 'disconnected', who: '', isBack: false },
+            id: `host7-808${port}`,
+            address: '10.0.0.7',
+            port: 8080 + port,
+            time: time - 7 * MINUTE,
+            reason: 'disconnected',
+            who: '',
+            isBack: false,
             text: 'Its connection was closed, and it did not come back within 5 s.',
           }))
         : [],
       callers: ['basket', 'web-edge', 'mail'].map((caller, i) => ({
-        ...{ name: caller, address: `10.0.1.${i + 1}`, isBehind: i === 2 },
+        name: caller,
+        address: `10.0.1.${i + 1}`,
+        isBehind: i === 2,
       })),
-      ...{
-        callsSilent: [],
-        silent: [],
-        unseen: '',
-        settings: '{\n  "expect": 12,\n  "policy": "p2c"\n}',
-      },
+      callsSilent: [],
+      silent: [],
+      unseen: '',
+      settings: '{\n  "expect": 12,\n  "policy": "p2c"\n}',
     },
     values: {
       frame: around,
       path,
       value: {
-        ...{ version: 7, revision: 48_100, time: time - 1 * DAY, who: 'token:ann' },
-        ...{ why: 'Black Friday', bytes: LIMITS.length, kind: 'persistent', text: LIMITS },
-        ...{ mayRead: true, mayWrite: true },
+        version: 7,
+        revision: 48_100,
+        time: time - 1 * DAY,
+        who: 'token:ann',
+        why: 'Black Friday',
+        bytes: LIMITS.length,
+        kind: 'persistent',
+        text: LIMITS,
+        mayRead: true,
+        mayWrite: true,
       },
       history: [
         past(48_100, 7, 1, 'token:ann', 'Black Friday'),
@@ -195,7 +272,8 @@ export function samples(scene: Scene, query: URLSearchParams): Views {
       ],
       children: ['config', 'features', 'locks'].map((child, i) => ({
         path: `${path === '/' ? '' : path}/${child}`,
-        ...{ children: i * 4, bytes: i === 1 ? 312 : 0 },
+        children: i * 4,
+        bytes: i === 1 ? 312 : 0,
       })),
       hasMore: false,
     },
@@ -211,12 +289,17 @@ export function samples(scene: Scene, query: URLSearchParams): Views {
       frame: around,
       services: matching.slice(0, 20),
       instances: instances(scene).map(({ id }) => ({ service: 'web', id })),
-      ...{ gone: [], values: ['/config/shop/limits'], happenings: happenings(scene) },
+      gone: [],
+      values: ['/config/shop/limits'],
+      happenings: happenings(scene),
     },
     cluster: {
       frame: around,
       members: ['r1', 'r2', 'r3'].map((member, i) => ({
-        ...{ name: member, address: `10.0.0.${i + 1}:8656`, version: '0.1.0', behind: 0 },
+        name: member,
+        address: `10.0.0.${i + 1}:8656`,
+        version: '0.1.0',
+        behind: 0,
         ...(scene.isInTrouble && i === 2
           ? {
               role: 'no answer',
@@ -235,11 +318,18 @@ export function samples(scene: Scene, query: URLSearchParams): Views {
         ? 'The next loss stops all changes.'
         : 'The cluster survives the loss of 1 more member.',
       sessions: rows.slice(0, 12).map((row, i) => ({
-        ...{ id: 4_012 + i, name: `0x${(4_012 + i).toString(16)}`, nodes: 1 + (i % 3) },
-        ...{ label: `${row.name}@host${i + 1}`, member: `r${1 + (i % 3)}` },
-        ...{ opened: time - 2 * DAY, isDetached: i === 3 },
+        id: 4_012 + i,
+        name: `0x${(4_012 + i).toString(16)}`,
+        nodes: 1 + (i % 3),
+        label: `${row.name}@host${i + 1}`,
+        member: `r${1 + (i % 3)}`,
+        opened: time - 2 * DAY,
+        isDetached: i === 3,
       })),
-      ...{ sessionsInAll: 228, nodes: 4_312, watches: 611, unseen: '' },
+      sessionsInAll: 228,
+      nodes: 4_312,
+      watches: 611,
+      unseen: '',
     },
   };
 }

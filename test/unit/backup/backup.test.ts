@@ -30,7 +30,10 @@ const survey = (bytes: Uint8Array) => {
 test('it says whose state it is, of when, and how much is in it', async () => {
   expect(await surveyBackup(file)).toMatchObject({
     head: { cluster: 'shop', member: 'r2', history: { generation: 1 } },
-    ...{ nodes: 29, instances: 3, sessions: 3, bytes: whole.length },
+    nodes: 29,
+    instances: 3,
+    sessions: 3,
+    bytes: whole.length,
   });
 });
 

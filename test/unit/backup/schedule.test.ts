@@ -46,7 +46,11 @@ function run(options: Pick<ScheduleOptions, 'dir'> & Partial<ScheduleOptions>, f
   }
   const whose = { member: 'r1', cluster: 'shop', history: HISTORY };
   const schedule = new BackupSchedule({
-    ...{ everyMs: 500, keep: 3, ...whose, take, logger },
+    everyMs: 500,
+    keep: 3,
+    ...whose,
+    take,
+    logger,
     ...options,
   });
   const ended = schedule.run(stopping.signal);

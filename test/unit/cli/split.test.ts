@@ -31,7 +31,8 @@ function served(
 const both = served({ 7: 18, 8: 2 });
 const made = (who: Served, ...steps: readonly Next[]) =>
   steps.reduce((settings, next) => settingsWith(who, settings, next), {
-    ...{ policy: 'p2c', minimumHealthy: 0 },
+    policy: 'p2c',
+    minimumHealthy: 0,
     fields: { 'x-owner': 'ann' } as Readonly<Record<string, string>>,
   });
 

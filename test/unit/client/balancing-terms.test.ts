@@ -11,8 +11,13 @@ const resolved = (options: DiscoverOptions, fields: Record<string, string> = {},
 describe('how a view balances', () => {
   test('has a default for everything', () => {
     expect(resolved({})).toMatchObject({
-      ...{ policy: 'p2c', zone: 'here', overprovisioning: 140, failover: undefined },
-      ...{ slowStartMs: 0, panicPercent: 0, boundedLoad: 125 },
+      policy: 'p2c',
+      zone: 'here',
+      overprovisioning: 140,
+      failover: undefined,
+      slowStartMs: 0,
+      panicPercent: 0,
+      boundedLoad: 125,
       ejection: { consecutiveErrors: 5, baseMs: 30_000, maxPercent: 10, deviations: 1.9 },
       breaker: { minCalls: 20, failurePercent: 50, slowMs: Infinity, openMs: 5_000, probes: 3 },
       limits: { maxRequests: 1024 },
@@ -22,8 +27,12 @@ describe('how a view balances', () => {
 
   test('is what the service says', () => {
     const fields = {
-      ...{ slowStartMs: '30000', 'ejection.baseMs': '1000', 'breaker.minCalls': '5' },
-      ...{ retry: 'off', failover: 'primary, replica', boundedLoad: 'off' },
+      slowStartMs: '30000',
+      'ejection.baseMs': '1000',
+      'breaker.minCalls': '5',
+      retry: 'off',
+      failover: 'primary, replica',
+      boundedLoad: 'off',
     };
     const terms = resolved({}, fields, 'ring-hash');
     expect(terms).toMatchObject({ policy: 'ring-hash', slowStartMs: 30_000 });

@@ -17,7 +17,11 @@ test('calls are counted by version and share, and only a failure of the new vers
     return balancingTerms({}, { ...SILENT, fields }, '');
   };
   const host = {
-    ...{ service: 's', time: new TestTime(), random: seeded(), caller: () => 7, tell: () => {} },
+    service: 's',
+    time: new TestTime(),
+    random: seeded(),
+    caller: () => 7,
+    tell: () => {},
     counted: (called: Omit<Called, 'service'>) => void counted.push(called),
     failed: () => void urgent++,
   };
@@ -42,8 +46,11 @@ test('calls are counted by version and share, and only a failure of the new vers
     ({ id, split, isNew, times }) => `${id} ${split} ${isNew} ${times.failures}/${times.count}`,
   );
   expect(rows).toEqual([
-    ...['7  false 1/1', '8  false 1/1'],
-    ...['7 x/5 false 1/1', '8 x/5 true 1/3', '8 x/25 true 0/1'],
+    '7  false 1/1',
+    '8  false 1/1',
+    '7 x/5 false 1/1',
+    '8 x/5 true 1/3',
+    '8 x/25 true 0/1',
   ]);
   balancing.close();
 });

@@ -24,20 +24,22 @@ function setUpPool(endpoints = [A], random = firstChoice, timeoutMs = 10_000) {
   const pool = new SessionPool(
     (session) =>
       new Connection({
-        ...{
-          links,
-          time,
-          random,
-          entropy: systemEntropy,
-          seen: { revision: 0 },
-          session,
-        },
-        ...{ timeoutMs: 5_000, failFast: false, label: 'test', log: NO_LOG },
+        links,
+        time,
+        random,
+        entropy: systemEntropy,
+        session,
+        timeoutMs: 5_000,
+        failFast: false,
+        label: 'test',
+        log: NO_LOG,
       }),
   );
   const register = (fields: Partial<InstanceSpec> = {}) => {
     const host = {
-      ...{ time, random, log: NO_LOG },
+      time,
+      random,
+      log: NO_LOG,
       take: () => pool.take(timeoutMs, 0),
       leave: (connection: Connection) => pool.leave(connection),
       ended: () => undefined,

@@ -30,7 +30,9 @@ describe('the text of a saved list', () => {
     const override = { action: 'drain', who: 'ada', reason: 'x\t\n', until: 7 } as const;
     const drained: Instance = {
       ...instance('d'),
-      ...{ state: 'DRAINING', overridden: true, revision: asRevision(12) },
+      state: 'DRAINING',
+      overridden: true,
+      revision: asRevision(12),
       override: { ...override, revision: asRevision(12) },
     };
     const settings = { policy: 'p2c', minimumHealthy: 5, fields: { a: 'b' } };

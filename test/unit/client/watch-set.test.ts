@@ -12,7 +12,10 @@ import { TwinCluster } from '../../support/client/twin.js';
 function setUp() {
   const heard = new LastHeard(0);
   const watches = new WatchSet({
-    ...{ time: new TestTime(), random: firstChoice, heard, seen: { revision: 0, history: '' } },
+    time: new TestTime(),
+    random: firstChoice,
+    heard,
+    seen: { revision: 0, history: '' },
     changed: () => undefined,
   });
   let ids = 0;

@@ -159,7 +159,8 @@ describe('an instance', () => {
     );
     fc.assert(fc.property(fc.json(), (json) => void decodeInstance(nodeOf(json))));
     const hostile = fc.record({
-      ...{ address: fc.constant('a'), port: fc.constant(1) },
+      address: fc.constant('a'),
+      port: fc.constant(1),
       ports: fc.anything(),
       tags: fc.anything(),
       weight: fc.anything(),

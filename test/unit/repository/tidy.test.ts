@@ -22,6 +22,7 @@ import {
   fileNameProblems,
   focusProblems,
   headerProblems,
+  literalSpreadProblems,
   namedFileProblems,
   sizeProblems,
   wordProblems,
@@ -134,6 +135,10 @@ describe('the repository', () => {
       [...read('test')].filter(([path]) => path !== 'test/unit/repository/tidy.test.ts'),
     );
     expect(over(checked, tierProblems)).toEqual([]);
+  });
+
+  test('does not spread array or object literals', () => {
+    expect(over(all, literalSpreadProblems)).toEqual([]);
   });
 
   test('exports by name', () => {
@@ -318,6 +323,13 @@ describe('the checks', () => {
     expect(wordProblems('a.ts', '// TODO: later')).toHaveLength(1);
     expect(wordProblems('a.ts', "open('/home/me/data')")).toHaveLength(1);
     expect(wordProblems('src/a.ts', 'console.log(1)')).toHaveLength(1);
+  });
+
+  test('a spread of a literal is rejected, and a spread of a computed value is allowed', () => {
+    expect(literalSpreadProblems('a.ts', 'f({ ...{ a, b: [c] }, d });')).toHaveLength(1);
+    expect(literalSpreadProblems('a.ts', "f(\n...['a', ']']\n);")[0]).toContain('a.ts:2');
+    expect(literalSpreadProblems('a.ts', 'f(...([a, b] as const));')).toHaveLength(1);
+    expect(literalSpreadProblems('a.ts', 'f(...[a, b].map(g), ...(c ? [d] : []));')).toEqual([]);
   });
 
   test('vague file names and missing headers are found', () => {

@@ -46,8 +46,13 @@ test('whoever was given a role at another member a moment ago is let in, once th
   const heard: boolean[] = [];
   const context = { service: { access }, bearers: bearersAt(behind, trio) };
   const call = {
-    ...{ header: () => undefined, getPeer: () => '10.0.0.7:1', proven: [], isOver: false },
-    ...{ wait() {}, proceed() {}, known: () => true },
+    header: () => undefined,
+    getPeer: () => '10.0.0.7:1',
+    proven: [],
+    isOver: false,
+    wait() {},
+    proceed() {},
+    known: () => true,
   };
   const handler = () => heard.push(access.isStranger(['ip:10.0.0.7']));
   named(handler, context as unknown as GrpcContext)(call as never);
@@ -58,7 +63,8 @@ test('whoever was given a role at another member a moment ago is let in, once th
 test('so is whoever shows a token that was made there', async () => {
   const { trio, behind } = begin();
   const found = bearersAt(behind, trio).identify(`Bearer ${tokenText('web', SECRET)}`, {
-    ...{ address: '10.0.0.8', isLocal: false },
+    address: '10.0.0.8',
+    isLocal: false,
   });
   trio.pass(300);
   expect(await found).toEqual({ identity: 'token:web', expiresAt: 0 });

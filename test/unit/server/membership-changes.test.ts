@@ -31,7 +31,9 @@ function create() {
       get isReady() {
         return role.isLeader;
       },
-      ...{ ...raft, followers: [], hasCaughtUp: () => true },
+      ...raft,
+      followers: [],
+      hasCaughtUp: () => true,
       proposeConfiguration: (next: Configuration) => void proposed.push(next),
     },
     peers: {

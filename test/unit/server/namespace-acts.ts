@@ -51,7 +51,9 @@ const change: fc.Arbitrary<CommandBody> = fc.oneof(
   path.map(
     (at) =>
       ({
-        ...{ kind: 'setAcl', path: at, version: -1 },
+        kind: 'setAcl',
+        path: at,
+        version: -1,
         acl: [{ scheme: 'world', id: 'anyone', permissions: 31 }],
       }) as never,
   ),
@@ -125,8 +127,15 @@ export function perform(client: TestClient, wanted: Act, seq: number): void {
 
 /** What counts revisions, which all namespaces share. */
 const REVISIONS = new Set([
-  ...['revision', 'createRevision', 'modifyRevision', 'childrenRevision', 'incarnation', 'owner'],
-  ...['session', 'lastRevision', 'settingsRevision'],
+  'revision',
+  'createRevision',
+  'modifyRevision',
+  'childrenRevision',
+  'incarnation',
+  'owner',
+  'session',
+  'lastRevision',
+  'settingsRevision',
 ]);
 
 /**

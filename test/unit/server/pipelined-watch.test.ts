@@ -45,8 +45,13 @@ it('answers leave before the events of what happened after them', () => {
   client.write(create('/a/2'));
   solo.turn();
   expect(client.take()).toEqual([
-    ...['3 done', '4 created', '5 there'],
-    ...['created /a/1', '6 created', 'created /a/2', '7 created'],
+    '3 done',
+    '4 created',
+    '5 there',
+    'created /a/1',
+    '6 created',
+    'created /a/2',
+    '7 created',
   ]);
 });
 
@@ -62,8 +67,12 @@ it('watches that go on from earlier are told together, in one order', () => {
   solo.turn();
   const told = client.deliveries.filter(({ type }) => type !== 'bookmark').map(shortly);
   expect(told).toEqual([
-    ...['7 done', '8 done'],
-    ...['created /a/1', 'created /b/1', 'created /a/2', 'created /b/2'],
+    '7 done',
+    '8 done',
+    'created /a/1',
+    'created /b/1',
+    'created /a/2',
+    'created /b/2',
     '9 there',
   ]);
 });

@@ -271,7 +271,11 @@ describe('a list for operators', () => {
     driver.apply({ kind: 'setQuota', path: '/services', limits, who: 'bob', why: '' });
     driver.apply({
       kind: 'deregister',
-      ...{ service: 'web', id: 'a', incarnation: rev(0), who: 'ann', why: 'gone' },
+      service: 'web',
+      id: 'a',
+      incarnation: rev(0),
+      who: 'ann',
+      why: 'gone',
     });
     const { entries } = ask<'audit'>({
       type: 'audit',
@@ -305,7 +309,12 @@ describe('a list for operators', () => {
     expect(more).toBe(false);
     expect(entries.map(({ action, subject }) => `${action} ${subject}`)).toEqual([
       'delete /v0 and 2 more',
-      ...['change /v3', 'quota /v2', 'change /v2', 'change /v1', 'quota /v0', 'change /v0'],
+      'change /v3',
+      'quota /v2',
+      'change /v2',
+      'change /v1',
+      'quota /v0',
+      'change /v0',
     ]);
     for (const limit of [1, 2, 3, 6, 7]) {
       const seen = [];

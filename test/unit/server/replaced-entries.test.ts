@@ -51,11 +51,19 @@ async function follower(schedule: (operation: unknown, complete: () => void) => 
   };
   const places = { clientAddress: 'r1:2', httpAddress: 'r1:3', peerAuth: 'required' } as const;
   const { member } = await assembleMember({
-    ...{ self: SELF, boot: 1, history, storage, transport, clock, random },
+    self: SELF,
+    boot: 1,
+    history,
+    storage,
+    transport,
+    clock,
+    random,
     logger: { debug() {}, info() {}, warn() {}, error() {} },
     tuning: DEFAULT_TUNING,
     describeSelf: () => ({ ...VOTER, ...places, pid: 1, version: 'test' }),
-    ...{ sessionEnded() {}, lacked() {}, pushed() {} },
+    sessionEnded() {},
+    lacked() {},
+    pushed() {},
   });
   onTestFinished(() => member.stop());
   return { member, acknowledged };

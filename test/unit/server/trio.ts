@@ -123,7 +123,9 @@ export class Trio {
       raft: {
         self: self.id,
         random: { below: (bound) => (i * 5) % bound },
-        ...{ heartbeatTicks, electionTicksMin, electionTicksMax },
+        heartbeatTicks,
+        electionTicksMin,
+        electionTicksMax,
         limits: RAFT_LIMITS_DEFAULT,
         initial: { hardState, snapshot, runs: [], appliedIndex: NO_INDEX },
       },

@@ -187,8 +187,13 @@ describe('what leaves a member', () => {
   const addressed = { from: A, to: B, term: asTerm(2) } as const;
   const granted = { ...addressed, type: 'voteResponse', pre: false, granted: true } as const;
   const accepted: RaftMessage = {
-    ...{ ...addressed, type: 'appendResponse', accepted: true, index: asIndex(1) },
-    ...{ hintIndex: asIndex(1), hintTerm: asTerm(1), round: 0 },
+    ...addressed,
+    type: 'appendResponse',
+    accepted: true,
+    index: asIndex(1),
+    hintIndex: asIndex(1),
+    hintTerm: asTerm(1),
+    round: 0,
   };
   const send = (log: MemberLog, message: RaftMessage, setting: Setting) =>
     new Promises('r1', log, setting.problem).sending([{ type: 'raft', message }]);

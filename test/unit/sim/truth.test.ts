@@ -12,7 +12,12 @@ import { create, entryBytes, openBody } from '../../support/state/driver.js';
 
 describe('the truth', () => {
   const entry = (index: number, bytes: Uint8Array, kind: Run['kind'] = 'command') => ({
-    ...{ index, term: 1, kind, time: 0, bytes, before: undefined },
+    index,
+    term: 1,
+    kind,
+    time: 0,
+    bytes,
+    before: undefined,
   });
 
   it('is what the committed entries come to, one by one, whoever applied them first', () => {

@@ -347,7 +347,8 @@ it('rules of access come back as they were', () => {
   const { rights } = store.load(driver.tree.revision);
   expect(rights.rules()).toEqual(driver.tree.rights.rules());
   expect(rights.judge(['cert:ann'], 'read', '/services/web-1')).toEqual({
-    ...{ isAllowed: true, why: 'cert:ann has role dev, which may read web-*' },
+    isAllowed: true,
+    why: 'cert:ann has role dev, which may read web-*',
   });
 });
 

@@ -264,7 +264,9 @@ it('whoever lacks a grant is told the same, whether the node is there or not', (
     ({ applied }) => applied?.outcome,
   );
   expect(there).toEqual({
-    ...{ type: 'refused', code: 'DENIED', position: 0 },
+    type: 'refused',
+    code: 'DENIED',
+    position: 0,
     detail: mentioning('cert:me', 'write /config'),
   });
   expect(JSON.stringify(absent)).toBe(JSON.stringify(there).replace('/config', '/konfig'));
@@ -347,7 +349,7 @@ it('whoever may register takes off what is his, and neither that of another nor 
   // What the number of a claim is, everybody reads who may read the roll.
   const numberOf = (id: string) => driver.tree.get(`/services/web/${id}`)!.stat.incarnation;
   const { data } = register('web', 'theirs');
-  const update = { kind: 'updateInstance', ...{ service: 'web', id: 'theirs', data } } as const;
+  const update = { kind: 'updateInstance', service: 'web', id: 'theirs', data } as const;
   const off = (id: string) =>
     ({ ...A, kind: 'deregister', id, incarnation: numberOf(id) }) as const;
   expect(driver.as('cert:me', off('theirs'))).toBe('DENIED');

@@ -102,8 +102,15 @@ const namesOf = (rows: readonly MemberFacts[]) => rows.map(({ member }) => membe
 const CLOCK_MS_MAX = 500;
 
 const LOOKS = [
-  ...[lookAtMembers, lookAtQuorum, lookAtServices, lookAtPorts],
-  ...[lookAtClocks, lookAtVersions, lookAtCertificates, lookAtAccess, lookAtTokens],
+  lookAtMembers,
+  lookAtQuorum,
+  lookAtServices,
+  lookAtPorts,
+  lookAtClocks,
+  lookAtVersions,
+  lookAtCertificates,
+  lookAtAccess,
+  lookAtTokens,
 ];
 
 function lookAtMembers({ members, status }: ClusterFacts): Finding[] {
@@ -250,8 +257,18 @@ function lookAtCertificates({ members, now }: ClusterFacts): Finding[] {
 
 /** In the order in which they are shown. */
 const CHECKS = [
-  ...(['quorum', 'members', 'services', 'ports', 'disk', 'files', 'memory', 'load'] as const),
-  ...(['clocks', 'versions', 'certificates', 'access'] as const),
+  'quorum',
+  'members',
+  'services',
+  'ports',
+  'disk',
+  'files',
+  'memory',
+  'load',
+  'clocks',
+  'versions',
+  'certificates',
+  'access',
 ] as const;
 type Check = (typeof CHECKS)[number];
 
@@ -300,9 +317,10 @@ const SWAPPED_BYTES = 16 * 1024 * 1024;
 type Plain = Omit<Finding, 'who'>;
 
 const UNEXAMINED = {
-  ...({ check: 'members', level: 'warning' } as const),
+  check: 'members',
+  level: 'warning',
   hint: 'ask again; if that does not help, upgrade it if it is older than this command, or ask with a role that may operate',
-};
+} as const;
 
 function findOfMachines(members: readonly MemberFacts[]): Finding[] {
   const answering = members.filter((row) => !isAbsent(row));

@@ -143,7 +143,9 @@ export function consulInstance({ Node, Service, Checks }: Entry): InstanceSpec {
     ({ Status, Notes }) => Status === 'critical' || Notes === 'suspect',
   );
   return wholeSpec({
-    ...{ service, port, id: rollId(id, Node.Node) },
+    service,
+    port,
+    id: rollId(id, Node.Node),
     address: Service.Address || Node.Address,
     zone: meta.zone,
     weight: weightFrom(Weights?.Passing ?? 1),

@@ -274,7 +274,10 @@ function readSlice(slice: Slice, service: string): ReadSlice {
   }
   const named = ports.flatMap(({ name, port }) => (name ? [[name, port] as const] : []));
   const shared = {
-    ...{ service, port: main.port, protocol: protocolOf(main), ports: Object.fromEntries(named) },
+    service,
+    port: main.port,
+    protocol: protocolOf(main),
+    ports: Object.fromEntries(named),
     tags: tagsFrom(metadata.labels ?? {}),
   };
   const instances = endpoints.flatMap((endpoint) => {

@@ -130,8 +130,12 @@ export interface TrustFlags {
 /** Undefined: no files were given. The certificate may be that of any member. */
 export async function readTrust(flags: TrustFlags): Promise<Trust | undefined> {
   const settings = {
-    ...{ 'join-secret-file': flags.joinSecretFile, 'join-secret-mode': undefined, tls: undefined },
-    ...{ 'tls-cert': flags.tlsCert, 'tls-key': flags.tlsKey, 'tls-ca': flags.tlsCa },
+    'join-secret-file': flags.joinSecretFile,
+    'join-secret-mode': undefined,
+    tls: undefined,
+    'tls-cert': flags.tlsCert,
+    'tls-key': flags.tlsKey,
+    'tls-ca': flags.tlsCa,
   };
   const [wrong] = trustProblems(settings, (name) => `--${name}`);
   if (wrong !== undefined) throw new Exit(EXIT.usage, wrong, '');

@@ -52,8 +52,12 @@ async function lockAt(path: string, talking: Conversation): Promise<object> {
   const [first] = line;
   const { createRevision = 0, owner = 0, createTime = 0 } = first?.stat ?? {};
   return {
-    ...{ name: nameOf(path), path, holder: Buffer.from(first?.data ?? '').toString() },
-    ...{ fencingToken: createRevision, session: owner, since: createTime },
+    name: nameOf(path),
+    path,
+    holder: Buffer.from(first?.data ?? '').toString(),
+    fencingToken: createRevision,
+    session: owner,
+    since: createTime,
     waiting: Math.max(0, line.length - 1),
   };
 }

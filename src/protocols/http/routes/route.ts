@@ -108,7 +108,10 @@ function carrying<Of extends Method>(
   const [request, response] = [`${of}Request`, `${of}Response`] as [Name, Name];
   const hasBody = verb === 'PUT';
   return {
-    ...{ verb, path, summary, response },
+    verb,
+    path,
+    summary,
+    response,
     ...(hasBody && { body: request, extra }),
     get parameters() {
       const fields = query.map((name) => [name, fieldSchema(request, name)!]);

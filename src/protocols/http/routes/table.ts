@@ -28,7 +28,9 @@ const texts = (description: string): JsonSchema => ({
   description,
 });
 const whole = (description: string): JsonSchema => ({
-  ...{ type: 'integer', minimum: 0, maximum: Number.MAX_SAFE_INTEGER },
+  type: 'integer',
+  minimum: 0,
+  maximum: Number.MAX_SAFE_INTEGER,
   description,
 });
 
@@ -84,7 +86,11 @@ const SERVICES: readonly Route[] = [
     runs: CATALOG.Services,
   }),
   {
-    ...{ verb: 'GET', path: '/services/{service}', response: ROLL, media: EVENTS, headers: AGAIN },
+    verb: 'GET',
+    path: '/services/{service}',
+    response: ROLL,
+    media: EVENTS,
+    headers: AGAIN,
     summary: 'the instances of a service; ?after=N&wait=30s waits for a change',
     parameters: {
       ...FILTER,
@@ -95,49 +101,57 @@ const SERVICES: readonly Route[] = [
     answer: readService,
   },
   {
-    ...{ verb: 'GET', path: '/services/{service}/pick', response: 'Instance' },
+    verb: 'GET',
+    path: '/services/{service}/pick',
+    response: 'Instance',
     summary: 'one instance that is UP, by weight; accept: text/plain returns its URL',
     parameters: {
-      ...{ zone: FILTER.zone, tag: FILTER.tag },
+      zone: FILTER.zone,
+      tag: FILTER.tag,
       key: text('of the user, who gets the same version each time while two share the users'),
     },
     media: ['text/plain'],
     answer: pickInstance,
   },
   {
-    ...{ verb: 'GET', path: '/services/{service}/why', response: EXPLAINED },
+    verb: 'GET',
+    path: '/services/{service}/why',
+    response: EXPLAINED,
     summary: 'which instances left, and why; ?id=ID only this one',
     parameters: { id: text('of the instance; left out: all') },
     answer: explainDepartures,
   },
   {
-    ...{ verb: 'GET', path: '/services/{service}/settings', response: 'ServiceSettings' },
-    ...{
-      summary: 'the settings of a service for all its callers',
-      parameters: {},
-      answer: readSettings,
-    },
+    verb: 'GET',
+    path: '/services/{service}/settings',
+    response: 'ServiceSettings',
+    summary: 'the settings of a service for all its callers',
+    parameters: {},
+    answer: readSettings,
   },
   {
-    ...{ verb: 'PUT', path: '/services/{service}/settings', body: 'ServiceSettings' },
-    ...{ response: 'ServiceSettings', parameters: WHY, headers: OVER, answer: writeSettings },
+    verb: 'PUT',
+    path: '/services/{service}/settings',
+    body: 'ServiceSettings',
+    response: 'ServiceSettings',
+    parameters: WHY,
+    headers: OVER,
+    answer: writeSettings,
     summary: 'replaces the settings; with `revision` only if nobody has changed them since',
   },
   {
-    ...{ verb: 'PUT', path: '/services/{service}/instances/{id}', body: 'RegisterTtlRequest' },
-    ...{
-      response: 'RegisterTtlResponse',
-      summary: 'registers a server; repeat it before its ttl ends',
-    },
+    verb: 'PUT',
+    path: '/services/{service}/instances/{id}',
+    body: 'RegisterTtlRequest',
+    response: 'RegisterTtlResponse',
+    summary: 'registers a server; repeat it before its ttl ends',
     parameters: { ttl: text('how long the instance stays without another request, such as 15s') },
     answer: keepInstance,
   },
   {
-    ...{
-      verb: 'DELETE',
-      path: '/services/{service}/instances/{id}',
-      response: 'DeregisterTtlResponse',
-    },
+    verb: 'DELETE',
+    path: '/services/{service}/instances/{id}',
+    response: 'DeregisterTtlResponse',
     summary: 'deregisters your own server, or with ?reason= any server',
     parameters: {
       ...WHY,
@@ -171,7 +185,10 @@ const SERVICES: readonly Route[] = [
 
 const SCRAPED: readonly Route[] = [
   {
-    ...{ verb: 'GET', path: '/prometheus', response: TARGETS, answer: listTargets },
+    verb: 'GET',
+    path: '/prometheus',
+    response: TARGETS,
+    answer: listTargets,
     summary: 'all instances for http_sd_configs; ?service=NAME one service',
     parameters: { service: text('left out: all') },
   },
@@ -185,7 +202,9 @@ const WRITTEN: JsonSchema = objectOf({
 
 const VALUES: readonly Route[] = [
   {
-    ...{ verb: 'GET', path: '/values/{path}', isPrivate: true },
+    verb: 'GET',
+    path: '/values/{path}',
+    isPrivate: true,
     summary: 'a value; ?list=true the values below it, ?history=true its earlier values',
     parameters: {
       at: whole('the value that this revision wrote'),
@@ -208,13 +227,20 @@ const VALUES: readonly Route[] = [
     answer: readValue,
   },
   {
-    ...{ verb: 'PUT', path: '/values/{path}', response: WRITTEN, answer: writeValue },
-    ...{ body: 'bytes', headers: { ...OVER, 'if-none-match': text('*: only when it is new') } },
+    verb: 'PUT',
+    path: '/values/{path}',
+    response: WRITTEN,
+    answer: writeValue,
+    body: 'bytes',
+    headers: { ...OVER, 'if-none-match': text('*: only when it is new') },
     summary: 'writes the body as the value; with If-Match only if nobody has changed it since',
     parameters: { ...WHY, parents: yes('creates missing parents') },
   },
   {
-    ...{ verb: 'DELETE', path: '/values/{path}', response: 'DeleteResponse', answer: deleteValue },
+    verb: 'DELETE',
+    path: '/values/{path}',
+    response: 'DeleteResponse',
+    answer: deleteValue,
     headers: OVER,
     summary: 'deletes a value; ?recursive=true also everything below it',
     parameters: { ...WHY, recursive: yes('also everything below it') },
@@ -259,9 +285,13 @@ const PAST: readonly Route[] = [
 
 const OPERATORS: readonly Route[] = [
   {
-    ...{ verb: 'GET', path: '/locks', summary: 'all locks: who holds each, and how many wait' },
-    ...{ response: LOCKS_SHOWN, parameters: { after: text('`nextAfter` of the page before') } },
-    ...{ isPrivate: true, answer: listLocks },
+    verb: 'GET',
+    path: '/locks',
+    summary: 'all locks: who holds each, and how many wait',
+    response: LOCKS_SHOWN,
+    parameters: { after: text('`nextAfter` of the page before') },
+    isPrivate: true,
+    answer: listLocks,
   },
   operation('GET /sessions', 'sessions of clients, the oldest first', {
     of: 'ListSessions',

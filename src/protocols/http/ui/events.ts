@@ -135,6 +135,8 @@ export async function eventsView(sight: Sight, query: Query): Promise<Omit<Event
   return {
     happenings: found.slice(0, PAGE_ROWS_MAX),
     hasMore: found.length > PAGE_ROWS_MAX,
-    ...{ silent: past.silent, since: past.seenSince, unseen: past.unseen },
+    silent: past.silent,
+    since: past.seenSince,
+    unseen: past.unseen,
   };
 }

@@ -25,7 +25,9 @@ export async function findView(
   ]);
   return {
     services: services.rows.slice(0, PAGE_FOUND_MAX),
-    ...{ instances, gone, values },
+    instances,
+    gone,
+    values,
     happenings: events.happenings.slice(0, PAGE_FOUND_MAX),
   };
 }

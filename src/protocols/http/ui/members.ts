@@ -39,7 +39,10 @@ export async function pictureOf(sight: Sight): Promise<Picture | undefined> {
     const isHeard = member.role !== 'unreachable';
     const view = isHeard ? views.find(({ name }) => name === member.name) : undefined;
     return {
-      ...{ member, heardBy, view, clock: undefined },
+      member,
+      heardBy,
+      view,
+      clock: undefined,
       fromHere: view === undefined ? 'no answer' : 'yes',
     };
   });
@@ -156,7 +159,11 @@ function rowOf(row: MemberView, { standing, members }: Picture): MemberRow {
   const trouble = isLeaderless ? `${name} knows no leader` : (troubleOf(row, standing) ?? '');
   const behind = behindOf(row, members);
   return {
-    ...{ name, address, role: describeRole(row), trouble, version },
+    name,
+    address,
+    role: describeRole(row),
+    trouble,
+    version,
     isWell: trouble === '' && isSound(row),
     isAbsent: isAbsent(row),
     ...(behind !== undefined && { behind }),

@@ -27,17 +27,22 @@ const TEXTS: readonly Text[] = [
   { path: '/now', name: 'now', writer: nowText, queryOf: () => ({}) },
   { path: '/now/events', name: 'events', writer: eventsText, queryOf: (c) => c.req.query() },
   {
-    ...{ path: '/now/services/:name', name: 'service', writer: serviceText },
+    path: '/now/services/:name',
+    name: 'service',
+    writer: serviceText,
     queryOf: (c) => ({ ...c.req.query(), name: c.req.param('name')! }),
   },
   {
-    ...{ path: '/now/values/*', name: 'values', writer: valueText },
+    path: '/now/values/*',
+    name: 'values',
+    writer: valueText,
     queryOf: (c) => ({ ...c.req.query(), path: pathOf(c, '/now/values') }),
   },
 ];
 
 const TEXT_HEADERS = {
-  ...{ 'content-type': 'text/plain; charset=utf-8', 'cache-control': 'no-cache' },
+  'content-type': 'text/plain; charset=utf-8',
+  'cache-control': 'no-cache',
   'x-content-type-options': 'nosniff',
 };
 

@@ -114,7 +114,14 @@ async function rowsOf(
     const { id, state, address, port, url, zone, weight, tags, override } = instance;
     const calls = byName.get(id);
     return {
-      ...{ id, state, address, port, url, zone, weight, tags },
+      id,
+      state,
+      address,
+      port,
+      url,
+      zone,
+      weight,
+      tags,
       isSuspect: shownState(instance) === 'SUSPECT',
       version: tags.version ?? '',
       joined: stat?.createTime ?? instance.registeredAt,

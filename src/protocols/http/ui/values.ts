@@ -42,7 +42,12 @@ async function valueAt(sight: Sight, path: string): Promise<Value | undefined> {
   const { version, modifyRevision: revision, modifyTime: time, dataLength: bytes, kind } = stat;
   const text = textOf(found?.node);
   return {
-    ...{ version, revision, time, bytes, kind, mayRead: found !== undefined },
+    version,
+    revision,
+    time,
+    bytes,
+    kind,
+    mayRead: found !== undefined,
     mayWrite: mayDo(sight, 'write', path),
     ...(text !== undefined && { text }),
   };

@@ -14,11 +14,15 @@ export function frameOf(sight: Sight, subject: string): Frame {
     .map(({ status }) => status)
     .filter(({ name, httpAddress }) => name !== self.name && httpAddress !== '');
   return {
-    ...{ cluster, clusterId: history.lineage, namespace: namespace || DEFAULT_NAMESPACE },
+    cluster,
+    clusterId: history.lineage,
+    namespace: namespace || DEFAULT_NAMESPACE,
     member: self.name,
     // With or without TLS, as this page has come.
     others: others.map(({ name, httpAddress }) => ({ name, url: `//${httpAddress}/ui/` })),
-    ...{ time, revision: self.appliedIndex, leaderlessSince: leaderlessSince(sight) },
+    time,
+    revision: self.appliedIndex,
+    leaderlessSince: leaderlessSince(sight),
     who: identities.find((identity) => !identity.startsWith('ip:')) ?? '',
     may: {
       operate: mayDo(sight, 'operate', subject),

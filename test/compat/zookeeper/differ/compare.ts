@@ -67,7 +67,13 @@ function differences(place: Place, pairs: ZxidPairs): Difference[] {
 }
 
 const CHANGES: ReadonlySet<string> = new Set([
-  ...['create', 'create2', 'createContainer', 'createTtl', 'delete', 'setData', 'setAcl'],
+  'create',
+  'create2',
+  'createContainer',
+  'createTtl',
+  'delete',
+  'setData',
+  'setAcl',
 ]);
 
 /** Its answer speaks of the change itself, not only of a state that has it. */

@@ -28,8 +28,21 @@ function weighted<T>(random: Random, choices: readonly (readonly [number, Draw<T
 const NUMBERED = [0, 1, 2, 3].map((number) => `~/q/n-000000000${number}`);
 const PATHS = ['~/a', '~/a', '~/a/b', '~/a/b', '~/a/b/c', '~/b', '~/b', '~/q', '~/s', '~/s/x', '~'];
 const ODD_PATHS = [
-  ...['', 'a', '/', '~/', '~//a', '~/a/', '~/a/.', '~/a/./b', '~/a/..', '~/\u0000', '~/\u0001'],
-  ...['~/a b', '~/größe', '~/\ufff0', '~/a/b/c/d/e'],
+  '',
+  'a',
+  '/',
+  '~/',
+  '~//a',
+  '~/a/',
+  '~/a/.',
+  '~/a/./b',
+  '~/a/..',
+  '~/\u0000',
+  '~/\u0001',
+  '~/a b',
+  '~/größe',
+  '~/\ufff0',
+  '~/a/b/c/d/e',
 ];
 /** There from the start. */
 const FIRST_PATHS = ['/zookeeper', '/zookeeper/quota', '/zookeeper/config'];
@@ -126,7 +139,11 @@ const drawPersistent: Draw<Ask> = (random) =>
     [
       2,
       () => ({
-        ...{ op: 'setWatches2', seen: 'everything', data: [], exist: [], child: [] },
+        op: 'setWatches2',
+        seen: 'everything',
+        data: [],
+        exist: [],
+        child: [],
         persistent: drawPaths(random, PERSISTENT),
         recursive: drawPaths(random, RECURSIVE),
       }),
@@ -141,7 +158,8 @@ const drawOneShot: Draw<Ask> = (random) => {
     data: drawPaths(random, WATCHED),
     exist: drawPaths(random, WATCHED),
     child: drawPaths(random, WATCHED),
-    ...{ persistent: [], recursive: [] },
+    persistent: [],
+    recursive: [],
   };
 };
 
@@ -181,8 +199,11 @@ const drawBox: Draw<readonly Ask[]> = (random) => [
 ];
 
 const GREETINGS: readonly Greeting[] = [
-  ...(['wrong password', 'unknown session'] as const),
-  ...(['old client', 'short timeout', 'long timeout'] as const),
+  'wrong password',
+  'unknown session',
+  'old client',
+  'short timeout',
+  'long timeout',
 ];
 /** Operations that are not there, and one that is not allowed. */
 const UNKNOWN = [

@@ -11,8 +11,12 @@ it('passes the strict check of openssl, for both purposes and each name', (conte
   needs(context, opensslMissing);
   const verify = (...terms: string[]) =>
     execFileSync('openssl', [
-      ...['verify', '-x509_strict', '-CAfile', pathOf('ca.crt')],
-      ...[...terms, pathOf('r1.crt')],
+      'verify',
+      '-x509_strict',
+      '-CAfile',
+      pathOf('ca.crt'),
+      ...terms,
+      pathOf('r1.crt'),
     ]).toString();
   expect(verify('-purpose', 'sslserver', '-verify_hostname', 'r1.example')).toMatch(/: OK\n$/);
   expect(verify('-purpose', 'sslclient', '-verify_ip', 'fd00::1')).toMatch(/: OK\n$/);

@@ -20,8 +20,17 @@ it.each(['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGUSR2'] as const)(
   async (name) => {
     const [client, peer, http] = await freePorts(3);
     const member = processes.start(
-      ...['serve', '--name', 'r1', '--data-dir', newFolder(), '--client-port', `${client}`],
-      ...['--initial-members', `r1=127.0.0.1:${peer}`, '--http-port', `${http}`],
+      'serve',
+      '--name',
+      'r1',
+      '--data-dir',
+      newFolder(),
+      '--client-port',
+      `${client}`,
+      '--initial-members',
+      `r1=127.0.0.1:${peer}`,
+      '--http-port',
+      `${http}`,
     );
     await member.until(({ lines }) => lines.find((line) => line.startsWith('ready')));
     // As npm does with Ctrl-C: it passes on what the terminal has sent already.

@@ -66,7 +66,9 @@ async function caller(first: Buffer): Promise<Socket> {
 function accept(socket: Socket) {
   const seen = { greeted: false, ended: false };
   const link = new AcceptedLink({
-    ...{ socket, proven: undefined, hello: () => helloOf('a') },
+    socket,
+    proven: undefined,
+    hello: () => helloOf('a'),
     events: {
       holder: () => undefined,
       nameOf: () => undefined,
@@ -108,7 +110,9 @@ test('a hello that came while this process stood still has come in time, whoever
   await once(socket, 'connect');
   const said: string[] = [];
   const link = new DialedLink({
-    ...{ socket, proven: undefined, hello: helloOf('a') },
+    socket,
+    proven: undefined,
+    hello: helloOf('a'),
     peer: { id: memberId('b'), name: 'b', peerAddress: '' },
     events: {
       met: () => {},

@@ -17,13 +17,17 @@ const pod = (
   conditions: object | null = UP,
   uid = '5f0c3a1b-77',
 ) => ({
-  ...{ addresses: [address], conditions, zone: 'a' },
+  addresses: [address],
+  conditions,
+  zone: 'a',
   targetRef: { kind: 'Pod', name, uid },
 });
 
 function slice(name: string, endpoints: Slice['endpoints'], more: Partial<Slice> = {}): Slice {
   const metadata = {
-    ...{ name, namespace: 'shop', resourceVersion: '1' },
+    name,
+    namespace: 'shop',
+    resourceVersion: '1',
     labels: { [SERVICE]: 'web', team: 'blue', 'helm.sh/chart': 'web-1' },
   };
   const ports = [{ name: 'http', port: 8080, protocol: 'TCP' }];
@@ -45,8 +49,15 @@ test('a pod has its own id, also one of a StatefulSet that was started again', (
   const { instances, unusable } = read(slice('web-x', [pod('web-0', '10.0.0.1')]));
   expect(instances).toMatchObject([
     {
-      ...{ service: 'web', id: 'web-0-5f0c3a1b', address: '10.0.0.1', port: 8080, zone: 'a' },
-      ...{ protocol: 'http', ports: { http: 8080 }, tags: { team: 'blue' }, state: 'UP' },
+      service: 'web',
+      id: 'web-0-5f0c3a1b',
+      address: '10.0.0.1',
+      port: 8080,
+      zone: 'a',
+      protocol: 'http',
+      ports: { http: 8080 },
+      tags: { team: 'blue' },
+      state: 'UP',
     },
   ]);
   expect(unusable).toEqual([]);

@@ -85,7 +85,9 @@ test('the address is good for one browser, once', async () => {
   expect((await ask(door.address, session)).status).toBe(200);
   const seen = JSON.parse((await ask(`${origin}/ui/views/now?x=1`, session)).said);
   expect(seen).toMatchObject({
-    ...{ name: 'r1', method: 'GET', url: '/ui/views/now?x=1' },
+    name: 'r1',
+    method: 'GET',
+    url: '/ui/views/now?x=1',
     headers: { authorization: 'Bearer rct_ann', 'rollcall-namespace': 'staging', host: place },
   });
   expect(seen.headers.cookie).toBeUndefined();

@@ -128,7 +128,10 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     await serve('a');
     await serve('b');
     const retryPolicy = {
-      ...{ maxAttempts: 2, initialBackoff: '0.001s', maxBackoff: '0.001s', backoffMultiplier: 1 },
+      maxAttempts: 2,
+      initialBackoff: '0.001s',
+      maxBackoff: '0.001s',
+      backoffMultiplier: 1,
       retryableStatusCodes: ['UNAVAILABLE'],
     };
     const config = { methodConfig: [{ name: [{}], retryPolicy }] };

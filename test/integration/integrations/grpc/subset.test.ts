@@ -37,7 +37,11 @@ async function startCounted(name: string) {
     for (const socket of open) socket.destroy();
   };
   return {
-    ...{ name, port, close, server, open: () => listen(port) },
+    name,
+    port,
+    close,
+    server,
+    open: () => listen(port),
     connections: () => open.size,
     [Symbol.asyncDispose]: async () => {
       close();
@@ -48,7 +52,10 @@ async function startCounted(name: string) {
 
 /** For the call that is on its way when its server dies. */
 const retryPolicy = {
-  ...{ maxAttempts: 3, initialBackoff: '0.001s', maxBackoff: '0.001s', backoffMultiplier: 1 },
+  maxAttempts: 3,
+  initialBackoff: '0.001s',
+  maxBackoff: '0.001s',
+  backoffMultiplier: 1,
   retryableStatusCodes: ['UNAVAILABLE'],
 };
 

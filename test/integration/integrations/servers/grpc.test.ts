@@ -95,8 +95,11 @@ test('answers where the roll says, and leaves in order with what is under way', 
 test('grpc.health.v1 says what the check says, and NOT_SERVING as soon as it drains', async () => {
   let isFit = true;
   const served = await stage.serve('healthy', echoServer(), {
-    ...{ health: () => isFit, healthIntervalMs: 20, healthFailures: 1 },
-    ...{ healthNames: ['test.Echo'], drainWaitMs: 200 },
+    health: () => isFit,
+    healthIntervalMs: 20,
+    healthFailures: 1,
+    healthNames: ['test.Echo'],
+    drainWaitMs: 200,
   });
   const health = caller<Health>(healthService, served.url);
   expect(await checked(health, '')).toBe('SERVING');

@@ -84,7 +84,11 @@ test('whoever may only register holds his place, and hears who takes it', async 
     const { path, requestSerialize, responseDeserialize } = services.Catalog.RegisterStream;
     const terms = { service: 'web-pay', address: '10.0.0.1', sessionTimeoutMs: 60_000, ...place };
     const call = caller.makeServerStreamRequest(
-      ...([path, requestSerialize, responseDeserialize, terms, metadata] as const),
+      path,
+      requestSerialize,
+      responseDeserialize,
+      terms,
+      metadata,
     );
     const said: Record<string, unknown>[] = [];
     call.on('data', (message) => said.push(message));

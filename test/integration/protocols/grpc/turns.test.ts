@@ -81,7 +81,8 @@ test('calls of a new connection keep their order while it is found out whose it 
     const head = Buffer.alloc(5);
     head.writeUInt32BE(body.length, 1);
     const call = connection.request({
-      ...{ ':method': 'POST', ':path': services.Tree.Set.path },
+      ':method': 'POST',
+      ':path': services.Tree.Set.path,
       ...headers,
     });
     call.end(Buffer.concat([head, body]));

@@ -9,8 +9,13 @@ const SERVICE = { ID: 'web/1', Service: 'web', Address: '', Port: 8080 };
 test('an instance without an address of its own is at that of its node', () => {
   const found = consulInstance({ Node: NODE, Service: { ...SERVICE, Tags: null }, Checks: null });
   expect(found).toMatchObject({
-    ...{ service: 'web', id: 'web%2F1@n1', address: '10.0.0.1', port: 8080 },
-    ...{ state: 'UP', weight: 100, zone: '' },
+    service: 'web',
+    id: 'web%2F1@n1',
+    address: '10.0.0.1',
+    port: 8080,
+    state: 'UP',
+    weight: 100,
+    zone: '',
   });
 });
 
@@ -19,7 +24,9 @@ test('tags, weight and zone come along, and a critical check of its node counts,
   const Checks = [{ Status: 'passing' }, { Status: 'critical' }];
   const found = consulInstance({ Node: NODE, Service: { ...SERVICE, ...more }, Checks });
   expect(found).toMatchObject({
-    ...{ state: 'DOWN', weight: 300, zone: 'a' },
+    state: 'DOWN',
+    weight: 300,
+    zone: 'a',
     tags: { version: '2', canary: '', zone: 'a' },
   });
 });

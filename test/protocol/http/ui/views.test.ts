@@ -30,7 +30,8 @@ async function send(method: string, path: string, body?: object | string): Promi
   const text = typeof body === 'object' ? JSON.stringify(body) : body;
   const headers = { 'content-type': 'application/json' };
   const response = await fetch(`${base}/api/v1/${path}`, {
-    ...{ method, headers },
+    method,
+    headers,
     ...(text === undefined ? {} : { body: text }),
   });
   expect([response.status, await response.text()]).toEqual([200, expect.anything()]);

@@ -18,8 +18,16 @@ afterEach(() => server[Symbol.asyncDispose]());
 
 const instance = (id: string, fields: Partial<Instance> = {}): Instance =>
   ({
-    ...{ id, address: '127.0.0.1', port: server.port, protocol: 'http', basePath: '', tags: {} },
-    ...{ state: 'UP', createRevision: 1, ordinal: 0, ...fields },
+    id,
+    address: '127.0.0.1',
+    port: server.port,
+    protocol: 'http',
+    basePath: '',
+    tags: {},
+    state: 'UP',
+    createRevision: 1,
+    ordinal: 0,
+    ...fields,
   }) as Instance;
 
 test('of too many that are still busy the oldest is cut off', async () => {

@@ -16,7 +16,9 @@ describe('the check', () => {
     const verdicts: boolean[] = [];
     const troubles: string[] = [];
     const health = new HealthCheck({
-      ...{ check, intervalMs: INTERVAL_MS, failures: 2 },
+      check,
+      intervalMs: INTERVAL_MS,
+      failures: 2,
       verdict: (isUp) => void verdicts.push(isUp),
       trouble: (error) => void troubles.push((error as Error).message),
     });

@@ -66,7 +66,10 @@ export class Inside implements StepCheck {
     const elected = () => world.count('elections');
     this.#leaders = new Leaders(this.committed, problem, elected);
     this.#configurations = new Configurations({
-      ...{ founders, entries, committed: this.committed, problem },
+      founders,
+      entries,
+      committed: this.committed,
+      problem,
       changed: () => world.count('members: changed'),
       lagBytesMax: members[0]!.raftLimits.inflightBytesMax,
       durableOf: (id) => this.#watched.find(({ sim }) => sim.id === id)?.log.durable.last ?? 0,

@@ -24,8 +24,13 @@ export interface MemberSide {
 }
 
 export const METRICS = {
-  ...{ request() {}, slow() {}, inFlight() {} },
-  ...{ door() {}, plaintext() {}, loginFailed() {}, asked() {} },
+  request() {},
+  slow() {},
+  inFlight() {},
+  door() {},
+  plaintext() {},
+  loginFailed() {},
+  asked() {},
 };
 
 /** What production contains in one call ends a simulation: it is a bug all the same. */

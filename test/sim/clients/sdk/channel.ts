@@ -75,7 +75,13 @@ export class SimChannel implements Channel {
     const id = this.#nextId++;
     const { time, tap, net } = this.#terms;
     const stream = new ClientStream({
-      ...{ id, endpoint: this.endpoint, handler, time, tap: tap(), history, told: this.#told },
+      id,
+      endpoint: this.endpoint,
+      handler,
+      time,
+      tap: tap(),
+      history,
+      told: this.#told,
       problem: net.cluster.problem,
       over: () => this.#over(id),
     });

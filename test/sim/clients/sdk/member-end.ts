@@ -42,7 +42,11 @@ export class MemberEnd implements MemberSide {
     const { method, handler } = this.#door.method(path);
     const deadline = this.#door.ports.wallMs() + timeoutMs;
     const call = new ServerCall({
-      ...{ method, connection: this, deadline, peer: this.#link.peer, metadata },
+      method,
+      connection: this,
+      deadline,
+      peer: this.#link.peer,
+      metadata,
       write: (bytes, taken) => this.#link.toClient(bytes.length, () => end.message(bytes), taken),
       finished: (status) => {
         this.#link.toClient(0, () => {

@@ -109,12 +109,10 @@ export class SplitUser implements Work {
   /** Of nobody's session: both versions are there for as long as the cluster is. */
   #start(version: string): void {
     const spec = wholeSpec({
-      ...{
-        service: SERVICE,
-        id: `v${version}`,
-        address: '10.0.0.1',
-        port: 8_000 + Number(version),
-      },
+      service: SERVICE,
+      id: `v${version}`,
+      address: '10.0.0.1',
+      port: 8_000 + Number(version),
       tags: { version },
     });
     const path = `/services/${SERVICE}/${spec.id}`;

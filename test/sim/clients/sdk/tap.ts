@@ -126,7 +126,9 @@ class Tap implements StreamTap {
     for (const { id = 0, open, attach, close } of operations) {
       if (open !== undefined || attach !== undefined)
         this.#greeting = {
-          ...{ id, sentMs, session: attach?.session ?? 0 },
+          id,
+          sentMs,
+          session: attach?.session ?? 0,
           secret: Buffer.from((open ?? attach)?.secret ?? []).toString('hex'),
         };
       if (close !== undefined) this.#session?.recorder.closeAsked();

@@ -171,7 +171,10 @@ export class ZooKeeperClient {
     const endpoint = this.#endpoints.shift()!;
     this.#endpoints.push(endpoint);
     this.#connection = new ClientConnection({
-      ...{ net, caller, random, endpoint },
+      net,
+      caller,
+      random,
+      endpoint,
       greeting: { ...this.#known, timeoutMs, lastZxid: this.#lastZxid },
       ear: {
         connected: () => {

@@ -59,7 +59,10 @@ export class ZooKeeperProgram implements SimProgram {
     const peer = `10.0.1.${random.below(200) + 1}:9999`;
     world.count('zookeeper clients');
     this.#client = new ZooKeeperClient({
-      ...{ random, recorder: this.#recorder, timeoutMs: this.#timeoutMs, rate: drawRate(random) },
+      random,
+      recorder: this.#recorder,
+      timeoutMs: this.#timeoutMs,
+      rate: drawRate(random),
       net: clientNetOf(this.#cluster),
       caller: { name: this.name, process: this.#process, peer },
       nowMs: () => world.nowMs(),

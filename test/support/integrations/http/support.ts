@@ -51,7 +51,10 @@ export async function startServer(name: string, answer = sayName(name)): Promise
     for (const socket of sockets) socket.resetAndDestroy();
   };
   return {
-    ...{ name, port, server, cut },
+    name,
+    port,
+    server,
+    cut,
     get sockets() {
       return sockets.size;
     },

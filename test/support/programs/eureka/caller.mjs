@@ -8,12 +8,17 @@ const PACE_MS = 50;
 
 const client = new Eureka({
   instance: {
-    ...{ app: 'npm', instanceId: `npm:${port}`, vipAddress: 'npm', hostName: '127.0.0.1' },
-    ...{ ipAddr: '127.0.0.1', port: { $: Number(port), '@enabled': true } },
+    app: 'npm',
+    instanceId: `npm:${port}`,
+    vipAddress: 'npm',
+    hostName: '127.0.0.1',
+    ipAddr: '127.0.0.1',
+    port: { $: Number(port), '@enabled': true },
     dataCenterInfo: { '@class': 'com.netflix.appinfo.MyDataCenterInfo', name: 'MyOwn' },
   },
   eureka: {
-    ...{ registryFetchInterval: 1_000, heartbeatInterval: 1_000 },
+    registryFetchInterval: 1_000,
+    heartbeatInterval: 1_000,
     serviceUrls: { default: urls.split(',').map((url) => `${url}/apps/`) },
   },
 });

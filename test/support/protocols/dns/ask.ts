@@ -5,7 +5,8 @@ import { decode, encode, type Packet, type RecordType } from 'dns-packet';
 import { until } from '../../drill.js';
 
 export const question = (name: string, type: RecordType): Packet => ({
-  ...{ type: 'query', id: 1 },
+  type: 'query',
+  id: 1,
   questions: [{ name, type }],
 });
 

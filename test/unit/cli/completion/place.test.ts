@@ -53,10 +53,7 @@ it.each([
   ['wait web --for ', ['up', 'gone']],
   [
     'services set web --policy ',
-    [
-      ...['p2c', 'p2c-ewma', 'round-robin', 'weighted-round-robin', 'random', 'ring-hash'],
-      'rendezvous',
-    ],
+    ['p2c', 'p2c-ewma', 'round-robin', 'weighted-round-robin', 'random', 'ring-hash', 'rendezvous'],
   ],
 ])('%j offers %j', (line, values) => {
   expect(at(line).values).toEqual(values);

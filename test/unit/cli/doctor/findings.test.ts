@@ -55,8 +55,11 @@ function member(name: string, change: Change = {}, view: object | null = {}): Me
   };
   return {
     member: {
-      ...{ name, role: view === null ? 'unreachable' : 'follower', voter: true },
-      ...{ ...peers, ...builds },
+      name,
+      role: view === null ? 'unreachable' : 'follower',
+      voter: true,
+      ...peers,
+      ...builds,
     },
     heardBy: 'r1',
     fromHere: view === null ? 'no answer' : 'yes',

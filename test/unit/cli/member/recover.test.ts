@@ -7,8 +7,14 @@ const TIME = new Date(2026, 0, 2, 12, 4, 9).getTime();
 const voters = ['r1', 'r2', 'r3'].map((name) => ({ id: name, name, peerAddress: `${name}:8656` }));
 const held = (name: string, more: object = {}): Holding =>
   ({
-    ...{ name, memberId: name, folder: `/${name}`, configuration: { voters, learners: [] } },
-    ...{ last: { term: 2, index: 30 }, commitIndex: 28, time: TIME, ...more },
+    name,
+    memberId: name,
+    folder: `/${name}`,
+    configuration: { voters, learners: [] },
+    last: { term: 2, index: 30 },
+    commitIndex: 28,
+    time: TIME,
+    ...more,
   }) as unknown as Holding;
 
 function told(holdings: Holding[], isDryRun = true, answering: object[] = []): string {

@@ -6,8 +6,14 @@ import {
 } from '../../../../src/cli/commands/mirror/zookeeper-source.js';
 
 const CURATOR = {
-  ...{ name: 'web', id: 'one', address: '10.0.0.1', port: 8080, sslPort: null },
-  ...{ registrationTimeUTC: 1_700_000_000_000, serviceType: 'DYNAMIC', enabled: true },
+  name: 'web',
+  id: 'one',
+  address: '10.0.0.1',
+  port: 8080,
+  sslPort: null,
+  registrationTimeUTC: 1_700_000_000_000,
+  serviceType: 'DYNAMIC',
+  enabled: true,
   uriSpec: { parts: [{ value: 'scheme', variable: true }] },
 };
 const read = (more: object) =>
@@ -15,8 +21,15 @@ const read = (more: object) =>
 
 test("Curator's own", () => {
   expect(read({ payload: { any: 'thing' } })).toMatchObject({
-    ...{ service: 'web', id: 'one', address: '10.0.0.1', port: 8080, protocol: 'http' },
-    ...{ state: 'UP', weight: 100, tags: {}, registeredAt: 1_700_000_000_000 },
+    service: 'web',
+    id: 'one',
+    address: '10.0.0.1',
+    port: 8080,
+    protocol: 'http',
+    state: 'UP',
+    weight: 100,
+    tags: {},
+    registeredAt: 1_700_000_000_000,
   });
   expect(read({ enabled: false })?.state).toBe('DOWN');
   expect(read({ port: null, sslPort: 8443 })).toMatchObject({ port: 8443, protocol: 'https' });

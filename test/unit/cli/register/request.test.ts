@@ -28,7 +28,14 @@ test('every field of an instance can be said on the command line, its base path 
   );
   const flags = command.opts<RegisterFlags>();
   expect(wantedBy({ service: 'web', commandLine: [], flags }, 80).target).toEqual({
-    ...{ port: 80, address: '10.0.0.1', protocol: 'https', basePath: '/api', weight: 7, zone: 'a' },
-    ...{ tags: { v: '2' }, ports: { metrics: 9100 }, state: 'DOWN' },
+    port: 80,
+    address: '10.0.0.1',
+    protocol: 'https',
+    basePath: '/api',
+    weight: 7,
+    zone: 'a',
+    tags: { v: '2' },
+    ports: { metrics: 9100 },
+    state: 'DOWN',
   });
 });

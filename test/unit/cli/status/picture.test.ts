@@ -11,7 +11,10 @@ function facts(view: object | undefined, more: Partial<TopFacts> = {}): TopFacts
   return {
     standing: { name: 'r1', ...shown } as unknown as MemberStatusView,
     members: [{ member, view: view && shown } as unknown as MemberView],
-    ...{ unhealthy: [], unhealthyAt: NOW, events: [], now: NOW },
+    unhealthy: [],
+    unhealthyAt: NOW,
+    events: [],
+    now: NOW,
     callers: { current: 3, behind: 1, stale: 0 },
     ...more,
   };

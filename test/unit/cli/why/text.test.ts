@@ -237,8 +237,14 @@ it('of one that never left, how far the record reaches is said', () => {
 
 describe('one that left with a crowd, of which no departure is recorded', () => {
   const crowd: BulkChangeEvent = {
-    ...{ type: 'lost', time: NOW - 200_000, until: NOW - 197_000, revision: asRevision(900) },
-    ...{ count: 200, names: ['web/a'], sample: 200, isPartial: false },
+    type: 'lost',
+    time: NOW - 200_000,
+    until: NOW - 197_000,
+    revision: asRevision(900),
+    count: 200,
+    names: ['web/a'],
+    sample: 200,
+    isPartial: false,
     shares: [
       { trait: 'service', value: 'web', count: 200 },
       { trait: 'reason', value: 'disconnected', count: 200 },

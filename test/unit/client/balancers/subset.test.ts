@@ -14,7 +14,10 @@ import { instance } from '../../../support/instance.js';
 
 const CALLER = 7;
 const TERMS = {
-  ...{ failover: undefined, panicPercent: 50, zone: '', overprovisioning: 140 },
+  failover: undefined,
+  panicPercent: 50,
+  zone: '',
+  overprovisioning: 140,
   subset: 20,
 } satisfies LayerTerms & { subset: number };
 type Terms = LayerTerms & { readonly subset: number };
@@ -73,7 +76,11 @@ describe('all servers have about as many callers', () => {
     const variance = counts.reduce((sum, count) => sum + (count - mean) ** 2, 0) / servers;
     const share = subset / servers;
     expect({
-      ...{ servers, callers, subset, least: counts[0], most: counts.at(-1) },
+      servers,
+      callers,
+      subset,
+      least: counts[0],
+      most: counts.at(-1),
       deviation: Number(Math.sqrt(variance).toFixed(1)),
       chance: Number(Math.sqrt(callers * share * (1 - share)).toFixed(1)),
     }).toEqual(row);

@@ -15,13 +15,26 @@ import type { Instance } from '../../../../src/model/instance.js';
 import { instance } from '../../../support/instance.js';
 
 export const BREAKER: BreakerTerms = {
-  ...{ consecutiveFailures: 0, windowMs: 10_000, minCalls: 20, failurePercent: 50 },
-  ...{ slowMs: Number.POSITIVE_INFINITY, slowPercent: 100 },
-  ...{ openMs: 5_000, maxOpenMs: 300_000, probes: 3 },
+  consecutiveFailures: 0,
+  windowMs: 10_000,
+  minCalls: 20,
+  failurePercent: 50,
+  slowMs: Number.POSITIVE_INFINITY,
+  slowPercent: 100,
+  openMs: 5_000,
+  maxOpenMs: 300_000,
+  probes: 3,
 };
 export const EJECTION: EjectionTerms = {
-  ...{ consecutiveErrors: 5, sweepMs: 10_000, baseMs: 30_000, maxMs: 300_000, maxPercent: 10 },
-  ...{ minInstances: 5, deviations: 1.9, minRequests: 100, failurePercent: 0 },
+  consecutiveErrors: 5,
+  sweepMs: 10_000,
+  baseMs: 30_000,
+  maxMs: 300_000,
+  maxPercent: 10,
+  minInstances: 5,
+  deviations: 1.9,
+  minRequests: 100,
+  failurePercent: 0,
 };
 export const LIMITS: LimitTerms = { maxRequests: 2, maxServiceRequests: 3 };
 
@@ -42,13 +55,11 @@ export function successor(of: Instance): Instance {
 /** A book that has its first list, and what it told. */
 export function openBook(terms: Partial<HealthTerms>, list: readonly Instance[]) {
   const all = {
-    ...{
-      ejection: undefined,
-      breaker: undefined,
-      serviceBreaker: undefined,
-      limits: undefined,
-      slowStartMs: 0,
-    },
+    ejection: undefined,
+    breaker: undefined,
+    serviceBreaker: undefined,
+    limits: undefined,
+    slowStartMs: 0,
     ...terms,
   };
   const told: HealthChange[] = [];

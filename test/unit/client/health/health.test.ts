@@ -25,7 +25,9 @@ describe('an ejected instance', () => {
     fail(health, 'i3', { at: 1_000 });
     expect([health.isUsable('i3'), health.isUsable('i4')]).toEqual([false, true]);
     expect(health.stateOf('i3', 2_000)).toEqual({
-      ...{ breaker: 'CLOSED', ejectedForMs: 29_000, warmth: 1 },
+      breaker: 'CLOSED',
+      ejectedForMs: 29_000,
+      warmth: 1,
     });
     expect(health.version).toBeGreaterThan(before);
     // Rates are judged meanwhile, and find nothing.

@@ -16,8 +16,11 @@ const loads = new Loads();
 
 function candidates(told: readonly Told[]): Candidate[] {
   return told.map(({ zone, weight = 100, isUsable = true }, i) => ({
-    ...{ instance: instance({ id: `i${i}`, zone, weight }), load: loads.loadOf(`i${i}`) },
-    ...{ weight, isUsable, isOnTrial: false },
+    instance: instance({ id: `i${i}`, zone, weight }),
+    load: loads.loadOf(`i${i}`),
+    weight,
+    isUsable,
+    isOnTrial: false,
   }));
 }
 
@@ -98,7 +101,8 @@ describe('zones', () => {
 
   test('may be a thousand, of twenty thousand instances', () => {
     const told = Array.from({ length: 20_000 }, (_, i) => ({
-      ...{ zone: `z${i % 1_000}`, isUsable: i % 2_000 !== 0 },
+      zone: `z${i % 1_000}`,
+      isUsable: i % 2_000 !== 0,
     }));
     const found = shares(layered(told, { zone: 'z0' }).picks);
     expect(Object.keys(found).length).toBe(1_000);

@@ -27,7 +27,9 @@ test('this machine and private networks may ask, unless it is said otherwise', (
   expect(others!.filter(isNear)).toEqual([]);
   const few = new Askers(rangesIn('192.0.2.0/24, 2001:db8::/32')!);
   expect(['192.0.2.9', '2001:db8::1', '127.0.0.1'].map((one) => few.isWelcome(one))).toEqual([
-    ...[true, true, false],
+    true,
+    true,
+    false,
   ]);
   expect(rangesIn('10.0.0.0/8,web')).toBeUndefined();
 });

@@ -60,7 +60,10 @@ test('the token of a stream is looked at again only when a rule has changed: the
   const call = Object.assign(new EventEmitter(), {
     header: (name: string) =>
       name === 'authorization' ? `Bearer ${tokenText('web', SECRET)}` : undefined,
-    ...{ getPeer: () => '10.0.0.7:1', proven: [], prove: () => {}, known: () => true },
+    getPeer: () => '10.0.0.7:1',
+    proven: [],
+    prove: () => {},
+    known: () => true,
   });
   const parts = { service: { access }, ports, bearers, pulse: { add } };
   named(() => undefined, parts as unknown as GrpcContext)(call as never);

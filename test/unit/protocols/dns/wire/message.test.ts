@@ -150,7 +150,9 @@ test('dns-packet reads what is written', () => {
   expect(told.questions).toMatchObject([{ name: '_Web._tcp.r', type: 'SRV' }]);
   expect(told.answers).toMatchObject(
     [1, 2, 3].map((i) => ({
-      ...{ name: '_Web._tcp.r', type: 'SRV', ttl: 1 },
+      name: '_Web._tcp.r',
+      type: 'SRV',
+      ttl: 1,
       data: { priority: 1, weight: 256 * i, port: 80 + i, target: `0a00000${i}.addr.r` },
     })),
   );

@@ -18,7 +18,10 @@ const SAID = new Map(
 const WORDS = [...SAID.keys()].filter((word) => word.length === 4);
 
 const CLIENT = {
-  ...{ isRead: true, queued: 2, timeoutMs: 10_000, establishedAt: 1_797_608_626_430 },
+  isRead: true,
+  queued: 2,
+  timeoutMs: 10_000,
+  establishedAt: 1_797_608_626_430,
   latency: { min: 0, average: 11.5, max: 37 },
   last: { type: 'getData', xid: 9, atMs: 3_018_943.2, tookMs: 1.4 },
 } as const;
@@ -84,11 +87,27 @@ function strangers(ours: readonly string[], theirs: readonly string[]): string[]
 
 /** Of `mntr`, what Telegraf's, Netdata's, Datadog's and OpenTelemetry's collectors have graphs for. */
 const SHOWN = [
-  ...['version', 'server_state', 'peer_state', 'znode_count', 'watch_count', 'ephemerals_count'],
-  ...['approximate_data_size', 'open_file_descriptor_count', 'max_file_descriptor_count'],
-  ...['num_alive_connections', 'outstanding_requests', 'packets_sent', 'packets_received'],
-  ...['min_latency', 'avg_latency', 'max_latency', 'synced_followers', 'pending_syncs'],
-  ...['last_proposal_size', 'min_proposal_size', 'max_proposal_size'],
+  'version',
+  'server_state',
+  'peer_state',
+  'znode_count',
+  'watch_count',
+  'ephemerals_count',
+  'approximate_data_size',
+  'open_file_descriptor_count',
+  'max_file_descriptor_count',
+  'num_alive_connections',
+  'outstanding_requests',
+  'packets_sent',
+  'packets_received',
+  'min_latency',
+  'avg_latency',
+  'max_latency',
+  'synced_followers',
+  'pending_syncs',
+  'last_proposal_size',
+  'min_proposal_size',
+  'max_proposal_size',
 ].map((name) => `zk_${name}`);
 
 const say = (word: string, facts: Partial<WordFacts> = {}) =>

@@ -124,7 +124,11 @@ describe('a request', () => {
 function connect(fields = {}) {
   const password = new Uint8Array(16);
   return {
-    ...{ lastZxidSeen: 0, timeoutMs: 10_000, session: 0, password, isReadOnly: false },
+    lastZxidSeen: 0,
+    timeoutMs: 10_000,
+    session: 0,
+    password,
+    isReadOnly: false,
     ...fields,
   };
 }

@@ -50,7 +50,9 @@ const grant: RaftMessage = {
 };
 
 const follower = {
-  ...{ role: 'follower', term: TERM, leader: A },
+  role: 'follower',
+  term: TERM,
+  leader: A,
   settledConfiguration: { voters: [], learners: [] },
 } as unknown as Raft;
 const leader = {
