@@ -68,7 +68,7 @@ export async function openHttpDoor(context: DoorContext): Promise<OpenDoor> {
   };
 }
 
-const OWN = /^\/(ui|api\/v1|now\/(events|services|values))([/?]|$)/;
+const OWN = /^\/(ui|api\/v1)([/?]|$)/;
 const PREFIX = /^\/.*?(?=\/(ui|api\/v1)([/?]|$))/;
 
 /** A proxy may show the page at any place, and leave it to us to take that off. */
@@ -119,9 +119,8 @@ function guide(c: Context): string {
   const at = addressIn(c.req.url);
   return `This is a member of a Rollcall cluster: it knows who is there. Ask it:
 
-curl ${at}/now                        what is wrong and since when, how calls go, what has changed
-curl ${at}/now/services/NAME          who serves it, who left and why, who calls it
-curl ${at}/now/values                 values; below it each with who wrote it, why, and what it was
+curl ${at}/api/v1/services            all services and their health
+curl ${at}/api/v1/services/NAME       one service and its instances
 curl ${at}/api/v1/services/NAME/pick  one that is UP
 curl ${at}/api/v1                     everything for programs
 curl -X PUT '${at}/api/v1/services/NAME/instances/ID?ttl=15s' -d '{"port": 8080}'  registers a server

@@ -230,9 +230,9 @@ function messageOf<Of extends keyof wire.Messages & string>(
 
 const BEFORE = '/api/v1/nodes';
 
-/** What stands behind `before` in the address: a path, whose names may be encoded but for the slashes between them. */
-export function pathOf(c: Request, before = BEFORE): string {
-  const encoded = new URL(c.req.url).pathname.slice(before.length);
+/** What stands behind `BEFORE` in the address: a path, whose names may be encoded but for the slashes between them. */
+function pathOf(c: Request): string {
+  const encoded = new URL(c.req.url).pathname.slice(BEFORE.length);
   const names = encoded.split('/').map(decoded);
   if (names.some((name) => name.includes('/'))) throw invalid('a name must not contain /');
   const path = names.join('/') || ROOT;

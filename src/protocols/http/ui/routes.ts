@@ -4,47 +4,13 @@ import type { Context, Hono } from 'hono';
 import { holderOf } from '../../../admission/fair-share.js';
 import { madeOnce } from '../../../lib/collections/group-by.js';
 import { isRollcallError, RollcallError } from '../../../model/errors.js';
-import { addressIn, type Exchange, type Visitor } from '../auth.js';
+import type { Exchange, Visitor } from '../auth.js';
 import { EventStream, encodeText, type StreamParts } from '../event-stream.js';
-import { send, sendJson } from '../response.js';
+import { sendJson } from '../response.js';
 import { partyOf } from '../routes/request.js';
 import type { Parts } from '../routes/route.js';
-import { pathOf } from '../routes/values.js';
 import type { PageParts } from './data-source.js';
-import type { Query } from './query.js';
-import { eventsText, nowText, serviceText, textOf, valueText, type Writer } from './text.js';
-import { isViewName, type Made, Makings, type ViewName, type Wanted } from './view-cache.js';
-
-interface Text {
-  readonly path: string;
-  readonly name: ViewName;
-  readonly writer: Writer<never>;
-  readonly queryOf: (c: Context<Exchange>) => Query;
-}
-
-/** What people read in a terminal, at the places that the page has. */
-const TEXTS: readonly Text[] = [
-  { path: '/now', name: 'now', writer: nowText, queryOf: () => ({}) },
-  { path: '/now/events', name: 'events', writer: eventsText, queryOf: (c) => c.req.query() },
-  {
-    path: '/now/services/:name',
-    name: 'service',
-    writer: serviceText,
-    queryOf: (c) => ({ ...c.req.query(), name: c.req.param('name')! }),
-  },
-  {
-    path: '/now/values/*',
-    name: 'values',
-    writer: valueText,
-    queryOf: (c) => ({ ...c.req.query(), path: pathOf(c, '/now/values') }),
-  },
-];
-
-const TEXT_HEADERS = {
-  'content-type': 'text/plain; charset=utf-8',
-  'cache-control': 'no-cache',
-  'x-content-type-options': 'nosniff',
-};
+import { isViewName, type Made, Makings, type Wanted } from './view-cache.js';
 
 /** Gives what ends the streams. */
 export function serveViews(app: Hono<Exchange>, parts: Parts): () => void {
@@ -60,11 +26,6 @@ export function serveViews(app: Hono<Exchange>, parts: Parts): () => void {
     if (c.req.header('if-none-match') === headers.etag) return c.body(null, 304, headers);
     return sendJson(c, text, headers);
   });
-  for (const { path, name, writer, queryOf } of TEXTS)
-    app.get(path, async (c) => {
-      const { text } = await makings.look(wantedBy(c, parts, { name, query: queryOf(c) }));
-      return send(c, textOf(writer, JSON.parse(text), addressIn(c.req.url)), TEXT_HEADERS);
-    });
   return () => {
     streams.close();
     makings.close();

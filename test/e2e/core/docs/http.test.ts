@@ -35,7 +35,6 @@ test('the commands of the page answer as it says', { timeout: 60_000 }, async (c
     const { answer, status } = await run(command.replaceAll('8657', port), home);
     expect(status, `${command}\n${answer}`).toBe('200');
     if (command.includes('watch=true')) expect(answer).toMatch(/^id: .+\nevent: snapshot\ndata: /);
-    else if (command.includes('8657/now')) expect(answer).toMatch(/^\w.*\bdefault\b/);
     else if (command.includes('text/plain')) expect(answer).toBe('http://127.0.0.1:8081\n');
     else if (command.endsWith('/limits')) expect(answer).toBe('max=5');
     else expect(JSON.parse(answer), command).toBeTypeOf('object');

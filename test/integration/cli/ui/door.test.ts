@@ -150,7 +150,7 @@ test('the cookie alone, which other ports receive too, gets only the files of th
   const statusOf = async (path: string, method = 'GET') =>
     (await ask(`${origin}${path}`, { cookie }, method)).status;
   for (const path of ['/ui/', '/ui/assets/page-AB12.js']) expect(await statusOf(path)).toBe(200);
-  for (const path of ['/ui/views/now', '/api/v1/nodes/x', '/api/v1/nodes/x/ui/', '/now'])
+  for (const path of ['/ui/views/now', '/api/v1/nodes/x', '/api/v1/nodes/x/ui/'])
     expect([path, await statusOf(path)]).toEqual([path, 403]);
   expect(await statusOf('/api/v1/nodes/x', 'PUT')).toBe(403);
   expect((await ask(door.address, { cookie })).said).not.toContain(key);

@@ -8,10 +8,8 @@ import type { NowView } from '../../../../src/model/ui-views.js';
 import type { Exchange } from '../../../../src/protocols/http/auth.js';
 import { openHttpDoor, withoutPrefix } from '../../../../src/protocols/http/server.js';
 import { servePage } from '../../../../src/protocols/http/ui/files.js';
-import { mentioning } from '../../../support/errors.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 import { refreshUntil, useFixedRefreshInterval } from '../../../support/protocols/http/views.js';
-import { redact } from '../../../support/redact.js';
 
 useFixedRefreshInterval();
 
@@ -36,7 +34,6 @@ test('a proxy may show the page at any place, whether it takes that off or not',
   expect(withoutPrefix('/a/b/api/v1/nodes/x/ui/y?z=/ui/')).toBe('/api/v1/nodes/x/ui/y?z=/ui/');
   expect(withoutPrefix('/api/v1/nodes/x/ui/y')).toBe('/api/v1/nodes/x/ui/y');
   expect(withoutPrefix('/metrics')).toBe('/metrics');
-  expect(withoutPrefix('/now/values/x/ui/y')).toBe('/now/values/x/ui/y');
   expect(withoutPrefix('/now/ui/views/now')).toBe('/ui/views/now');
 });
 
@@ -76,56 +73,4 @@ test('the first view says which service is short', async () => {
   const view = await look();
   expect(view).toMatchObject({ counts: { up: 1 }, problems: [] });
   expect(view.frame).toMatchObject({ namespace: 'default', leaderlessSince: 0 });
-});
-
-test('whoever has curl alone reads the same as on the page, and what to type next', async () => {
-  const say = (method: string, path: string, body: string) =>
-    fetch(`${base}/api/v1/${path}`, { method, body }).then(({ status }) =>
-      expect(status).toBe(200),
-    );
-  const read = (path: string) => fetch(`${base}/now${path}`).then((answer) => answer.text());
-  await say('PUT', 'services/shop/instances/a?ttl=600s', '{"port":81,"tags":{"version":"7"}}');
-  await say('PUT', 'services/shop/instances/b?ttl=600s', '{"port":82,"zone":"z"}');
-  await say('PUT', 'services/shop/settings', '{"fields":{"expected":"3"}}');
-  const drained = '{"action":"drain","reason":"new disk","who":"ann"}';
-  await say('PUT', 'services/shop/instances/b/override', drained);
-  await refreshUntil(harness, async () => {
-    const { problems } = (await (await fetch(`${base}/ui/views/now`)).json()) as NowView;
-    const short = problems.find(({ text }) => ['shop', '1', '3'].every((v) => text.includes(v)));
-    expect(short).toBeDefined();
-    expect(await read('')).toContain(short!.text);
-  });
-  const shop = await read('/services/shop');
-  expect(shop).toMatch(/^UP +a +127\.0\.0\.1:81 +version 7$/m);
-  expect(shop).toMatch(/^DRAINING +b +127\.0\.0\.1:82 +zone z +drain\b.*\bann\b.*new disk/m);
-  const undrain = /^curl -X DELETE (\S+)$/m.exec(shop)![1]!.replace('ID', 'b');
-  expect((await fetch(`http://${undrain}`, { method: 'DELETE' })).status).toBe(200);
-  expect(await read('/events?kind=people')).toContain('new disk');
-  // An order to the terminal is not passed on.
-  await say('PUT', 'values/limits?who=bo&reason=launch', 'rps=\u001b[2J1');
-  const value = await read('/values/limits');
-  const [, header = ''] = /(.*)\n\nrps=\u{fffd}\[2J1\n/u.exec(value) ?? [];
-  expect(header).toEqual(mentioning('bo', 'launch', '9 B'));
-  expect(redact(header)).toMatchInlineSnapshot(
-    `"/limits: version 0 of <time>, by bo as ip:127.0.0.1: "launch", 9 B"`,
-  );
-  expect(await read('/values?find=mit')).toContain('/limits');
-  expect((await fetch(`${base}/now/services/nobody`)).status).toBe(404);
-});
-
-test('a request to type stays one command, whatever a value or a service is called', async () => {
-  const name = "it's;$(id)";
-  const place = encodeURIComponent(name);
-  const put = (path: string, body: string) =>
-    fetch(`${base}/api/v1/${path}`, { method: 'PUT', body }).then(({ status }) =>
-      expect(status).toBe(200),
-    );
-  await put(`values/${place}`, 'x');
-  await put(`services/${place}/instances/a?ttl=600s`, '{"port":81}');
-  const read = (path: string) => fetch(`${base}/now/${path}`).then((answer) => answer.text());
-  expect(await read(`values/${place}`)).toContain(
-    `rollcall tree export '/it'\\''s;$(id)' | rollcall --context OTHER tree import -`,
-  );
-  const drain = `/api/v1/services/it'\\''s%3B%24(id)/instances/ID/override'`;
-  expect(await read(`services/${place}`)).toContain(drain);
 });
