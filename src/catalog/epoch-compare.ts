@@ -1,6 +1,6 @@
 /**
- * Whose revisions are whose, by the names of their histories: pure. Members of older versions do not name theirs, and
- * are taken for members of the one that is known.
+ * Whose revisions are whose, by the names of their histories: pure. An empty name means that the epoch is not
+ * known yet, and matches every epoch.
  */
 import { parseHistory } from '../model/cluster-epoch.js';
 

@@ -58,9 +58,8 @@ export async function askMember<Answer>(
     return await ask({ member: member.name, timeoutMs });
   } catch (error) {
     if (isRollcallError(error, 'DENIED')) throw error;
-    const isOld = isRollcallError(error, 'UNIMPLEMENTED');
-    return ask({ endpoint: member.address, timeoutMs: MEMBER_TIMEOUT_MS }).catch((own) => {
-      throw isOld ? own : error;
+    return ask({ endpoint: member.address, timeoutMs: MEMBER_TIMEOUT_MS }).catch(() => {
+      throw error;
     });
   }
 }

@@ -105,7 +105,6 @@ const REMEDIES: Readonly<Record<ErrorCode, string>> = {
   CLOSED: 'the connection was closed: try again',
   PROTOCOL:
     'check that --endpoints names the client port (8655) of a member of a compatible version',
-  FUTURE_REVISION: 'check --endpoints: this may be another cluster, or one restored from a backup',
   COMPACTED: 'the history does not go back that far: start again from a snapshot',
   WRONG_CLUSTER:
     'name endpoints of only one cluster in --endpoints; `rollcall status` with one at a time shows which is in use',
@@ -119,7 +118,8 @@ const REMEDIES: Readonly<Record<ErrorCode, string>> = {
   CONFIRMATION_REQUIRED: 'first correct what it names, or add the flag that accepts it',
   NO_INSTANCE: 'see `rollcall instances SERVICE`, or wait for one with `rollcall wait SERVICE`',
   DEREGISTERED: 'see who removed it, and why, with `rollcall why SERVICE/ID`',
-  UNIMPLEMENTED: 'the member runs an older version: upgrade it',
+  UNIMPLEMENTED:
+    'this member does not support the request: send it to another one with --endpoints',
   CORRUPT: 'a member found damaged data and does not serve it: see its log',
   INTERNAL: REPORT,
   UNAUTHENTICATED:

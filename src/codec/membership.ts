@@ -46,10 +46,8 @@ export function encodeRequest(request: MembershipRequest, writer: ByteWriter): v
     return other[2].write(writer, request as never);
   }
   const { action, name, isDryRun, by } = request as Act;
-  if (by !== undefined) {
-    writer.u8(BY);
-    OPERATOR.write(writer, by);
-  }
+  writer.u8(BY);
+  OPERATOR.write(writer, by);
   writer.u8(MEMBER_ACTIONS.indexOf(action));
   writer.text(name);
   writer.bool(isDryRun);
@@ -60,10 +58,10 @@ export function readRequest(reader: ByteReader): MembershipRequest {
   const other = OTHERS.find(([, at]) => at === place);
   if (other !== undefined)
     return { action: other[0], ...other[2].read(reader) } as MembershipRequest;
-  const by = place === BY ? OPERATOR.read(reader) : undefined;
-  const act = by === undefined ? place : reader.u8();
-  const action = MEMBER_ACTIONS[act] ?? reader.fail('unknown act on a member');
-  return { action, name: SAID.read(reader), isDryRun: reader.bool(), ...(by && { by }) };
+  if (place !== BY) reader.fail('unknown membership request');
+  const by = OPERATOR.read(reader);
+  const action = MEMBER_ACTIONS[reader.u8()] ?? reader.fail('unknown act on a member');
+  return { action, name: SAID.read(reader), isDryRun: reader.bool(), by };
 }
 
 /** A code travels by its name: builds may know different ones. */

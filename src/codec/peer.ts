@@ -55,7 +55,7 @@ function readHello(reader: ByteReader): PeerHello {
   if (memberId === '') reader.fail('hello without a member id');
   const named = { memberId, name: TEXT.read(reader), protocolVersion: reader.varint() };
   const history = readHistory(reader, lineage);
-  const proof = reader.remaining > 0 ? TEXT.read(reader) : '';
+  const proof = TEXT.read(reader);
   const remembered = readRemembered(reader);
   const cluster = reader.remaining > 0 ? TEXT.read(reader) : undefined;
   reader.raw(reader.remaining);
@@ -63,18 +63,15 @@ function readHello(reader: ByteReader): PeerHello {
   return { history, ...named, proof, ...known };
 }
 
-/** Older members end before it. */
 function readRemembered(reader: ByteReader): Remembered | undefined {
-  if (reader.remaining === 0) return undefined;
   const remembered = { term: asTerm(reader.varint()), index: asIndex(reader.varint()) };
-  if (reader.remaining > 0 && reader.bool()) return { ...remembered, isRemoved: true };
+  if (reader.bool()) return { ...remembered, isRemoved: true };
   return remembered.term === NO_TERM && remembered.index === NO_INDEX ? undefined : remembered;
 }
 
-/** Older members end before the generation. */
 function readHistory(reader: ByteReader, lineage: string): History | undefined {
-  const generation = reader.remaining > 0 ? reader.varint() : 1;
-  const mark = reader.remaining > 0 ? TEXT.read(reader) : '';
+  const generation = reader.varint();
+  const mark = TEXT.read(reader);
   if (lineage === '') return undefined;
   return historyFrom(lineage, generation, mark) ?? reader.fail('hello of no history');
 }

@@ -189,7 +189,7 @@ export interface StreamOperation {
   readonly history: HistoryRequest | undefined;
   /**
    * Of a watch: instances of services that do not pass are left out. One that changes may be told of all the
-   * same, since it may have passed before: who reads decides. Members of older versions tell of all.
+   * same, since it may have passed before: who reads decides.
    */
   readonly watchFilter: InstanceFilter | undefined;
   /** Which of its members is set. */

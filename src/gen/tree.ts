@@ -313,8 +313,7 @@ export interface Guard {
 
 /**
  * Numbers that a node had elsewhere, before it was moved here: each becomes at least this, none falls.
- * Answered like a Set. Members of before this answer INVALID_ARGUMENT, and NEWER_VERSION as long as one
- * of them is left.
+ * Answered like a Set.
  */
 export interface AdvanceCountersRequest {
   readonly path: string;

@@ -23,8 +23,7 @@ export type MembershipRequest =
       readonly name: string;
       /** Only say what would come of it. */
       readonly isDryRun: boolean;
-      /** Unset from members of older builds. */
-      readonly by?: Operator;
+      readonly by: Operator;
     }
   /** So many members are to vote from now on. */
   | {

@@ -12,7 +12,7 @@ import { place, type Query, withQuery } from './router.js';
 export type ViewName = keyof Views;
 export type AnyView = Views[ViewName];
 
-/** A member gives a sign of life each second; one of an older build each five. */
+/** A member gives a sign of life each second. */
 const SILENCE_MS = 6_000;
 const HIDDEN_MS = 30_000;
 const RETRY_MS = [100, 1_000, 2_000, 4_000, 5_000];

@@ -2,7 +2,7 @@
 import { stat } from 'node:fs/promises';
 import { connectivityState, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { STANDARD, toFile, writeBackup } from '../../backup/backup-file.js';
-import { callFailure } from '../../client/core/grpc-channel.js';
+import { streamFailure } from '../../client/core/grpc-channel.js';
 import { guarded } from '../../client/core/log.js';
 import { withOutcome } from '../../client/core/operation.js';
 import { securityOf } from '../../client/core/security.js';
@@ -176,7 +176,7 @@ async function* blocksFrom(endpoint: string, signal: AbortSignal): AsyncGenerato
   } catch (error) {
     if (isLate)
       throw new RollcallError('UNAVAILABLE', `${endpoint}: no connection in time`, { endpoint });
-    throw withOutcome(callFailure(error as ServiceError, endpoint), 'not-applied');
+    throw withOutcome(streamFailure(error as ServiceError, endpoint), 'not-applied');
   } finally {
     clearTimeout(connected);
     signal.removeEventListener('abort', stop);

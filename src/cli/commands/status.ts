@@ -166,7 +166,7 @@ function describeQuorum({ standing, members }: Picture): string {
 }
 
 const detailsOf = (status: MemberStatusView): readonly (readonly [string, string])[] => [
-  ['cluster', `${status.clusterId}, generation ${status.generation || 1}`],
+  ['cluster', `${status.clusterId}, generation ${status.generation}`],
   ['term', String(status.term)],
   ['revision', String(status.appliedIndex)],
   ['services', String(status.services)],

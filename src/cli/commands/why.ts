@@ -492,21 +492,12 @@ async function readCrowd(client: Client, name: InstanceName): Promise<BulkChange
   const { diagnosis } = client.admin;
   const asked = askEach(client, (options) => diagnosis.events({ ...options, instance }));
   const { answers } = await asked.catch(() => ({ answers: [] }));
-  return crowdOf(instance, answers);
+  return crowdOf(answers);
 }
 
-/** Members of older builds answer with all that they remember. Pure. */
-export function crowdOf(
-  instance: string,
-  members: readonly MemberEvents[],
-): BulkChangeEvent | undefined {
-  const crowds = members.map((member) => {
-    const events = member.events.filter(
-      (event) => 'names' in event && event.type !== 'joined' && event.names.includes(instance),
-    );
-    return { ...member, events };
-  });
-  return crowdsOf(crowds)
+/** Returns the latest of the bulk changes that the members report for one instance. */
+export function crowdOf(members: readonly MemberEvents[]): BulkChangeEvent | undefined {
+  return crowdsOf(members)
     .sort((a, b) => a.time - b.time)
     .at(-1);
 }

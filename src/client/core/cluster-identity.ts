@@ -48,7 +48,7 @@ export class OwnCluster implements Seen {
     return () => void this.#listeners.delete(listener);
   }
 
-  /** A member has said whose it is. False: not ours. Members of older versions do not say. */
+  /** A member has said whose it is. False: not ours. An unknown epoch is accepted. */
   hear(endpoint: string, history: History | undefined, nowMs: number): boolean {
     if (history === undefined) return true;
     this.#terms.endpoints.told(endpoint, history);
@@ -127,7 +127,7 @@ interface ContactTerms {
  */
 export class FirstContact {
   readonly #terms: ContactTerms;
-  /** Of members of older versions: undefined. */
+  /** The cluster epoch of each endpoint that responded; undefined if it sent none. */
   readonly #words = new Map<string, History | undefined>();
   /** As the last that answered has them. */
   #members: readonly MemberInfo[] = [];

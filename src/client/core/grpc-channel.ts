@@ -142,24 +142,12 @@ class GrpcChannel implements Channel {
     request: Outgoing<Request>,
     terms: AskTerms,
   ): Promise<Response> {
-    return this.#unary(method, request, terms).catch(
-      async (error: ServiceError | RollcallError) => {
-        // Without a token it was not even sent.
-        if (isRollcallError(error)) throw error;
-        if (!this.isConnected) throw this.#unreachable(error);
-        const failure = callFailure(error, this.endpoint);
-        const isStranger = failure.code === 'UNIMPLEMENTED' && !(await this.#isMember());
-        throw isStranger ? streamFailure(error, this.endpoint) : failure;
-      },
-    );
-  }
-
-  /** Members of every version say how they are. */
-  #isMember(): Promise<boolean> {
-    return this.#unary(services.Cluster.Status, {}, { timeoutMs: REASON_MS_MAX }).then(
-      () => true,
-      ({ code }: ServiceError) => code !== statusCode.UNIMPLEMENTED,
-    );
+    return this.#unary(method, request, terms).catch((error: ServiceError | RollcallError) => {
+      // Without a token it was not even sent.
+      if (isRollcallError(error)) throw error;
+      if (!this.isConnected) throw this.#unreachable(error);
+      throw streamFailure(error, this.endpoint);
+    });
   }
 
   close(): void {
@@ -300,14 +288,6 @@ export function streamFailure(error: ServiceError, endpoint: string): RollcallEr
   return new RollcallError('PROTOCOL', text, { outcome: 'unknown', endpoint, cause: error });
 }
 
-/** A call of its own that failed on a connection that was made. */
-export function callFailure(error: ServiceError, endpoint: string): RollcallError {
-  const failure = streamFailure(error, endpoint);
-  if (failure.code !== 'UNAVAILABLE' || error.code !== statusCode.UNIMPLEMENTED) return failure;
-  const text = `${endpoint} does not know this call: it runs an older version`;
-  return new RollcallError('UNIMPLEMENTED', text, { endpoint, cause: error });
-}
-
 function plainDetails(details: string): string {
   if (/^(No connection established|Name resolution failed)/.test(details))
     return whyUnreachable(details);
@@ -356,7 +336,7 @@ export function meantFor(history: string): Metadata {
 
 /** What the member at the other end of a connection has said. */
 export class ToldHistory {
-  /** undefined: nothing, as members of older versions. */
+  /** Undefined until the member has sent its cluster epoch. */
   last: History | undefined;
 
   /** Headers of an answer, or the trailers of a failure. */

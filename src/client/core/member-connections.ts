@@ -39,7 +39,7 @@ const CONNECT_MS_MAX = 1_500;
 const STEADY_MS = 1_000;
 /** Endpoints of different clusters are looked at again this often, as long as somebody wants one. */
 const TORN_MS = 1_000;
-/** Members say on each stream where all are. For a client that has none, and at older members, that is asked at most this often. */
+/** Members say on each stream where all are. For a client that has none, that is asked at most this often. */
 const LEARN_EVERY_MS = 60_000;
 /**
  * The place of the warm connection is filled at a moment left to chance. When a member dies, two thirds of all clients have a

@@ -392,7 +392,7 @@ const MEMBER_FAULTS: ReadonlySet<string> = new Set(['NO_QUORUM', 'UNAVAILABLE', 
 const SESSION_OVER: ReadonlySet<string> = new Set(['SESSION_EXPIRED', 'WRONG_SECRET']);
 const ATTACH_LOST: ReadonlySet<string> = new Set(['MOVED', 'NO_SESSION']);
 /** Besides what is always worth another try. */
-const TURNED_AWAY: readonly string[] = ['CLOSED', 'FUTURE_REVISION', 'SEQ_GAP', 'WINDOW_FULL'];
+const TURNED_AWAY: readonly string[] = ['CLOSED', 'SEQ_GAP', 'WINDOW_FULL'];
 
 /** What a failed request means for its connection: pure. */
 export function verdictOf(detail: wire.ErrorDetail, isWrite: boolean): Verdict {

@@ -155,10 +155,8 @@ export class WatchSet implements WatchHost {
     const watch = this.#running.get(id);
     if (watch === undefined) return;
     this.#forget(watch, id);
-    const isInvented =
-      detail.code === 'FUTURE_REVISION' && watch.revision > this.#options.seen.revision;
     const isFinal = verdictOf(detail, false) === 'final' && watch.isEndedBy(detail.code);
-    if (isInvented || isFinal) watch.fail(errorFrom(detail, endpoint));
+    if (isFinal) watch.fail(errorFrom(detail, endpoint));
     else {
       this.#rest(watch, detail.code);
       if (detail.code === 'DENIED') watch.denied(errorFrom(detail, endpoint));
@@ -170,7 +168,7 @@ export class WatchSet implements WatchHost {
     const restMs = delayMs(REQUEST_BACKOFF, REST_FAILURES, random);
     const cancel = time.after(restMs, () => this.#rise(watch));
     // What it was turned away for would turn away calls, too.
-    const isForAll = code !== 'FUTURE_REVISION' && code !== 'DENIED';
+    const isForAll = code !== 'DENIED';
     this.#resting.set(watch, { cancel, comesFirst: isForAll && watch.feed.goesOn });
     // Answers go on meanwhile, and it would still pass for live.
     const ageMs = Math.round(Math.max(0, time.nowMs() - heard.confirmedAtMs));

@@ -16,8 +16,7 @@ import type { Time } from '../../lib/environment.js';
 import { writeWhole } from '../../lib/fs/atomic-write.js';
 import { makeDirectory, PRIVATE_FILE, PRIVATE_FOLDER } from '../../lib/fs/directories.js';
 import { SAVED_ROLL_BYTES_MAX, SAVED_ROLLS_MAX } from '../../model/client-limits.js';
-import { firstHistory, historyToken } from '../../model/cluster-epoch.js';
-import { asClusterId, asRevision } from '../../model/ids.js';
+import { asRevision } from '../../model/ids.js';
 import type { Instance } from '../../model/instance.js';
 import type { Override } from '../../model/node.js';
 import { nameProblem } from '../../model/path.js';
@@ -388,19 +387,12 @@ function factsOf(subject: SavedSubject, roll: SavedRoll): JsonObject {
 
 function rollOf(facts: JsonObject, instances: readonly Instance[]): SavedRoll | undefined {
   const { revision, currentAt, instances: count } = facts;
-  const history = historyOf(facts);
+  const history = textOf(facts.history);
   const settings = settingsOf(facts.settings);
   if (history === undefined || settings === undefined || count !== instances.length)
     return undefined;
   if (!isCount(revision) || !isCount(currentAt)) return undefined;
   return { history, revision, currentAt, settings, instances };
-}
-
-/** Older files name the cluster alone: none of those had ever been recovered. */
-function historyOf({ clusterId, history }: JsonObject): api.ClusterEpoch | undefined {
-  const cluster = textOf(clusterId);
-  if (history !== undefined || cluster === undefined) return textOf(history);
-  return cluster === '' ? '' : historyToken(firstHistory(asClusterId(cluster)));
 }
 
 /** As a node would hold them, so that what is new in settings is kept here too. */

@@ -214,8 +214,8 @@ export class MemberChanges {
 }
 
 /** For the audit. */
-function signed(plan: Plan, by: Operator | undefined): Plan {
-  if (plan.type !== 'change' || plan.next.act === undefined || by === undefined) return plan;
+function signed(plan: Plan, by: Operator): Plan {
+  if (plan.type !== 'change' || plan.next.act === undefined) return plan;
   return { ...plan, next: { ...plan.next, act: { ...plan.next.act, ...by } } };
 }
 

@@ -250,9 +250,6 @@ export const isDenied = (error: unknown): boolean => codeOf(error) === status.UN
 export const isElsewhere = (error: unknown): boolean =>
   codeOf(error) === status.FAILED_PRECONDITION;
 
-/** Whoever answers there does not know the question. */
-const isUnknownThere = (error: unknown): boolean => codeOf(error) === status.UNIMPLEMENTED;
-
 function codeOf(error: unknown): status | undefined {
   const { cause } = error as RollcallError;
   return (cause as ServiceError | undefined)?.code;
@@ -288,9 +285,6 @@ export async function askPeer(question: PassedQuestion, asking: Asking): Promise
   });
   try {
     return (await Promise.race([asked, silent])).answer;
-  } catch (error) {
-    if (!isUnknownThere(error)) throw error;
-    throw new RollcallError('UNIMPLEMENTED', 'its build is too old to be asked by another member');
   } finally {
     stopWaiting();
   }

@@ -42,7 +42,7 @@ async function act(
   const stop = cluster.world.every(ASK_EVERY_MS, () => {
     const { leader } = cluster;
     if (leader === undefined || isDone) return;
-    ask(leader, { action, name, isDryRun: false }, ({ code }) => {
+    ask(leader, { action, name, isDryRun: false, by: { who: '', why: '' } }, ({ code }) => {
       isDone ||= code === undefined;
     });
   });
@@ -162,9 +162,13 @@ test('what would cost the quorum is refused', async () => {
   one.stop('kill');
   await cluster.pass(2_500);
   let answer: MembershipAnswer | undefined;
-  ask(leader, { action: 'remove', name: other.name, isDryRun: false }, (told) => {
-    answer = told;
-  });
+  ask(
+    leader,
+    { action: 'remove', name: other.name, isDryRun: false, by: { who: '', why: '' } },
+    (told) => {
+      answer = told;
+    },
+  );
   await cluster.until('it is answered', () => answer !== undefined);
   expect(answer).toMatchObject({ code: 'QUORUM_AT_RISK' });
   expect(answer!.text).toContain(one.name);

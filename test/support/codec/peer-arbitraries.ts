@@ -58,11 +58,6 @@ function anyMembershipRequest(): fc.Arbitrary<MembershipRequest> {
       by,
       member: fc.record({ id, name: anyText(), peerAddress: anyText() }),
     }),
-    fc.record({
-      action: fc.constantFrom(...MEMBER_ACTIONS),
-      name: anyText(),
-      isDryRun: fc.boolean(),
-    }),
   );
 }
 

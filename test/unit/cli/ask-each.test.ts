@@ -23,9 +23,9 @@ test('members that are silent are named beside what the others told', async () =
 });
 
 test('one that the member in use cannot ask is asked at its own address', async () => {
-  const old = new RollcallError('UNIMPLEMENTED', 'there is no such method here');
+  const unreachable = new RollcallError('UNAVAILABLE', 'no route to the member');
   const asked = await askEach(client, ({ endpoint }) =>
-    endpoint === undefined ? Promise.reject(old) : Promise.resolve({ endpoint }),
+    endpoint === undefined ? Promise.reject(unreachable) : Promise.resolve({ endpoint }),
   );
   expect(asked).toEqual({
     answers: members.map(({ address }) => ({ endpoint: address })),

@@ -260,7 +260,7 @@ describe('a watch that a member turns away', () => {
     cluster.change('/s/a', '1');
     await Promise.all([tree.get('/s/a'), time.advance(10)]);
     const member = cluster.member(A);
-    member.refusesWatches = 'FUTURE_REVISION';
+    member.refusesWatches = 'BEHIND';
     const watch = tree.watch('/s', { scope: 'children', from: cluster.revision });
     const next = watch[Symbol.asyncIterator]().next();
     await time.advance(1_000);
@@ -270,15 +270,6 @@ describe('a watch that a member turns away', () => {
     cluster.change('/s/b', '1');
     await time.advance(10);
     expect((await next).value).toMatchObject({ type: 'change', revision: cluster.revision });
-  });
-
-  test('fails when it wants a revision that nobody has heard of', async () => {
-    const { cluster, time, tree } = setUp();
-    cluster.member(A).refusesWatches = 'FUTURE_REVISION';
-    const watch = tree.watch('/s', { from: 1_000_000 });
-    const next = failure(watch[Symbol.asyncIterator]().next());
-    await time.advance(10);
-    expect((await next).code).toBe('FUTURE_REVISION');
   });
 
   test('ends without an error when it is closed while it waits', async () => {

@@ -11,7 +11,6 @@ import {
   encodeHello,
   estimateBytes,
 } from '../../../src/codec/peer.js';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
 import { asClusterId, asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
 import type { PeerHello } from '../../../src/model/peer-messages.js';
 import {
@@ -129,15 +128,10 @@ describe('hello', () => {
     expect(decodeHello(longer)).toEqual(named);
   });
 
-  it('of a member that remembers nothing of others is as good', () => {
-    expect(decodeHello(encodeHello(hello).subarray(0, -3))).toEqual(hello);
-  });
-
-  it('of a member that knows of no generations is of the first', () => {
-    const older = encodeHello({ ...hello, proof: '' }).subarray(0, -8);
-    const { lineage } = hello.history!;
-    const first = { ...hello, history: firstHistory(lineage), proof: '' };
-    expect(decodeHello(older)).toEqual(first);
+  it('is rejected when it is truncated', () => {
+    const bytes = encodeHello(hello);
+    for (let length = 0; length < bytes.length; length++)
+      expect(decodeHello(bytes.subarray(0, length))).toBeUndefined();
   });
 
   it('needs a member id', () => {

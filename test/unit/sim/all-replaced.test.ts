@@ -21,7 +21,12 @@ const CALM = {
 
 /** Its process ends as soon as it hears of it. */
 async function remove(sim: SimMember, cluster: Cluster): Promise<void> {
-  const request = { action: 'remove', name: sim.name, isDryRun: false } as const;
+  const request = {
+    action: 'remove',
+    name: sim.name,
+    isDryRun: false,
+    by: { who: '', why: '' },
+  } as const;
   sim.excuses = () => true;
   for (let i = 0; i < 100 && sim.isUp; i++) {
     const leader = cluster.members.find(({ member }) => member?.core.raft.isReady);

@@ -44,13 +44,7 @@ export async function dryRun(client: Client, wanted: Wanted, where: string): Pro
   }
 }
 
-/** A member of an older build cannot be asked. */
-const UNHEARD: ReadonlySet<string> = new Set([
-  'UNAVAILABLE',
-  'TIMEOUT',
-  'NO_QUORUM',
-  'UNIMPLEMENTED',
-]);
+const UNHEARD: ReadonlySet<string> = new Set(['UNAVAILABLE', 'TIMEOUT', 'NO_QUORUM']);
 
 async function preview(client: Client, wanted: Wanted): Promise<void> {
   const { service, options } = wanted;

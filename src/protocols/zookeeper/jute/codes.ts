@@ -54,7 +54,6 @@ const CODES: Readonly<Record<ErrorCode, number | undefined>> = {
   UNAVAILABLE: undefined,
   CLOSED: undefined,
   PROTOCOL: undefined,
-  FUTURE_REVISION: undefined,
   COMPACTED: undefined,
   WRONG_CLUSTER: undefined,
   NEWER_VERSION: UNIMPLEMENTED,

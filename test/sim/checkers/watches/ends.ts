@@ -12,7 +12,6 @@ const REASONS: ReadonlySet<WatchRecord['end']> = new Set([
   'SESSION_EXPIRED',
   'MOVED',
   'DENIED',
-  'FUTURE_REVISION',
   'NO_QUORUM',
   'TIMEOUT',
   'UNAVAILABLE',

@@ -108,7 +108,7 @@ export class Watches {
     if (reply === undefined || link.isLeft || watch.isEnded) return;
     if (reply.type === 'outcome') return watch.started(reply.revision);
     if (reply.type !== 'failure') return;
-    if (reply.code === 'FUTURE_REVISION' || reply.code === 'DENIED') this.#end(watch, reply.code);
+    if (reply.code === 'DENIED') this.#end(watch, reply.code);
     else this.#host.failed();
   }
 

@@ -9,7 +9,7 @@ import type {
   ConnectionWatcher,
   StreamHandler,
 } from '../../../../src/client/core/channel.js';
-import { callFailure, ToldHistory } from '../../../../src/client/core/grpc-channel.js';
+import { streamFailure, ToldHistory } from '../../../../src/client/core/grpc-channel.js';
 import type { Time } from '../../../../src/lib/environment.js';
 import type { History } from '../../../../src/model/cluster-epoch.js';
 import { RollcallError } from '../../../../src/model/errors.js';
@@ -181,7 +181,7 @@ export class SimChannel implements Channel {
 
   #failure(status: Outcome): RollcallError {
     if (this.#state !== 'connecting' && this.#state !== 'failed')
-      return callFailure(status as never, this.endpoint);
+      return streamFailure(status as never, this.endpoint);
     const { endpoint } = this;
     return new RollcallError('UNAVAILABLE', `${endpoint}: the connection was refused`, {
       endpoint,

@@ -263,14 +263,13 @@ describe('one that left with a crowd, of which no departure is recorded', () => 
     `);
   });
 
-  it('is found in the answers of members that know it, also of those that tell of all crowds', () => {
+  it('is the latest and most complete one that any member reports', () => {
     const earlier = { ...crowd, time: NOW - 900_000, until: NOW - 900_000, count: 1 };
     const part = { ...crowd, count: 80 };
-    const all = [{ ...crowd, names: ['web/b'] }, { ...crowd, type: 'joined' } as const, earlier];
-    const answers = [[part], [crowd], all, []].map((events, i) => {
+    const answers = [[part], [crowd], [earlier], []].map((events, i) => {
       return { member: `r${i}`, since: 0, events };
     });
-    expect(crowdOf('web/a', answers)).toEqual(crowd);
-    expect(crowdOf('web/c', answers)).toBeUndefined();
+    expect(crowdOf(answers)).toEqual(crowd);
+    expect(crowdOf(answers.slice(3))).toBeUndefined();
   });
 });
