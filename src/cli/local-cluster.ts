@@ -23,6 +23,7 @@ import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { thisMachine } from '../client/registration/address/interfaces.js';
+import { exponentialDelayMs } from '../lib/backoff.js';
 import { PRIVATE_FILE } from '../lib/fs/directories.js';
 import { isPort, PORT_MAX, parseEndpoint } from '../lib/net/address.js';
 import { DOORS, type Door, GUEST_DOORS } from '../protocols/definitions.js';
@@ -484,8 +485,7 @@ async function isFree(port: number): Promise<boolean> {
   });
 }
 
-const BACKOFF_MS_MIN = 250;
-const BACKOFF_MS_MAX = 5_000;
+const RESTART_BACKOFF = { baseMs: 250, maxMs: 5_000 };
 /** A child that ran this long has recovered: its next failure starts from the shortest delay. */
 const STABLE_MS = 10_000;
 /** A child that ignores its signal is killed. */
@@ -513,7 +513,7 @@ export interface SupervisedOptions {
 export class Supervised {
   readonly #options: SupervisedOptions;
   #child: ChildProcess | undefined;
-  #backoffMs = BACKOFF_MS_MIN;
+  #failures = 0;
   #startedAt = 0;
   #timer: NodeJS.Timeout | undefined;
   #stopping = false;
@@ -590,9 +590,8 @@ export class Supervised {
   #nextDelay(): number | undefined {
     if (this.#options.restartAfterMs) return this.#options.restartAfterMs();
     const wasStable = performance.now() - this.#startedAt > STABLE_MS;
-    const delayMs = wasStable ? BACKOFF_MS_MIN : this.#backoffMs;
-    this.#backoffMs = Math.min(delayMs * 2, BACKOFF_MS_MAX);
-    return delayMs;
+    if (wasStable) this.#failures = 0;
+    return exponentialDelayMs(RESTART_BACKOFF, this.#failures++);
   }
 }
 

@@ -9,9 +9,20 @@ export interface Backoff {
   readonly maxMs: number;
 }
 
+/** Returns `baseMs` · 2^failures, capped at `maxMs`, without jitter. `failures` counts from 0. */
+export function exponentialDelayMs(backoff: Backoff, failures: number): number {
+  return Math.min(backoff.maxMs, backoff.baseMs * 2 ** Math.min(failures, 30));
+}
+
+/** Equal jitter: returns a delay between half of the exponential delay and all of it. */
+export function equalJitterDelayMs(backoff: Backoff, failures: number, random: Random): number {
+  const halfMs = exponentialDelayMs(backoff, failures) / 2;
+  return halfMs + random.below(Math.floor(halfMs) + 1);
+}
+
 /** Uniform in [1, base · 2^failures], capped; `failures` counts from 0. */
 export function delayMs(backoff: Backoff, failures: number, random: Random): number {
-  const ceiling = Math.min(backoff.maxMs, backoff.baseMs * 2 ** Math.min(failures, 30));
+  const ceiling = exponentialDelayMs(backoff, failures);
   return 1 + random.below(Math.max(1, Math.floor(ceiling)));
 }
 

@@ -9,6 +9,7 @@
 import { createHash } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { PEER_PROTOCOL_VERSION } from '../codec/peer.js';
+import { exponentialDelayMs } from '../lib/backoff.js';
 import type { Logger } from '../lib/environment.js';
 import { formatHostPort } from '../lib/net/address.js';
 import {
@@ -74,7 +75,7 @@ export class Meeting {
   /** Of this round. */
   #clusters = new ToldClusters();
   #founded: Founded | undefined;
-  #patienceMs = ASK_TIMEOUT_MS;
+  #timeouts = 0;
 
   constructor(options: MeetingOptions) {
     this.#options = options;
@@ -182,10 +183,11 @@ export class Meeting {
   async #ask(member: InitialMember): Promise<void> {
     let answer: MeetMessage;
     try {
-      answer = await this.#askAt(member.peerAddress, this.#patienceMs);
+      const backoff = { baseMs: ASK_TIMEOUT_MS, maxMs: ASK_TIMEOUT_MS_MAX };
+      answer = await this.#askAt(member.peerAddress, exponentialDelayMs(backoff, this.#timeouts));
     } catch (error) {
       this.#missing.set(member.name, (error as Error).message);
-      if (isLate(error)) this.#patienceMs = Math.min(this.#patienceMs * 2, ASK_TIMEOUT_MS_MAX);
+      if (isLate(error)) this.#timeouts++;
       return;
     }
     this.#missing.delete(member.name);

@@ -7,6 +7,7 @@ import type { RollWait } from '../../catalog/catalog-reader.js';
 import { instancesOf } from '../../catalog/filter.js';
 import type { NodeChange } from '../../catalog/service-view.js';
 import { RollSnapshot, type ServiceSnapshot } from '../../catalog/snapshot.js';
+import { Recent } from '../../lib/collections/lru-cache.js';
 import { RollcallError } from '../../model/errors.js';
 import type { EventBatch } from '../../model/event.js';
 import type { Instance } from '../../model/instance.js';
@@ -75,7 +76,7 @@ export class LiveSet<Shown = unknown> implements CallSink {
   #isVouched: boolean;
   #askedAtMs = Number.NEGATIVE_INFINITY;
   /** When each of those who poll it came last, by address. */
-  readonly #polledAtMs = new Map<string, number>();
+  readonly #polledAtMs = new Recent<string, number>(ROLL_POLLERS_MAX);
   #failure: RollcallError | undefined;
   /** Called at each change, and when the set is known or over. */
   readonly #waiting = new Set<() => void>();
@@ -117,11 +118,7 @@ export class LiveSet<Shown = unknown> implements CallSink {
   polled(reader: string): number {
     this.asked();
     const sinceMs = this.#askedAtMs - (this.#polledAtMs.get(reader) ?? Number.NEGATIVE_INFINITY);
-    // Whoever came last is the last to be forgotten.
-    this.#polledAtMs.delete(reader);
     this.#polledAtMs.set(reader, this.#askedAtMs);
-    const [oldest] = this.#polledAtMs.keys();
-    if (this.#polledAtMs.size > ROLL_POLLERS_MAX) this.#polledAtMs.delete(oldest!);
     return sinceMs;
   }
 

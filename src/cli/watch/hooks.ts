@@ -4,12 +4,15 @@
  * stdout is the command's. Bounds: the command holds one change (the latest) besides its own, or with `each`
  * what the watch buffers; past that the watch itself starts again with a marked snapshot.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { effectiveEndpoints } from '../../catalog/routing.js';
 import { RollList } from '../../catalog/service-view.js';
+import { systemRandom } from '../../client/core/random.js';
 import type { Client, Instance, InstanceEvent } from '../../client/index.js';
 import { describeDuration } from '../../format/units.js';
+import { equalJitterDelayMs } from '../../lib/backoff.js';
 import { systemTime } from '../../lib/time/system-clock.js';
 import { within } from '../../lib/time/timeout.js';
 import { HOOK_MS_DEFAULT, HOOK_VARIABLE_BYTES_MAX } from '../../model/client-limits.js';
@@ -254,14 +257,14 @@ export async function postNotice(
   notice: Notice,
   { timing = WEBHOOK_TIMING, signal }: { readonly timing?: WebhookTiming; signal: AbortSignal },
 ): Promise<Undelivered> {
-  let pauseMs = timing.pauseMs;
+  const backoff = { baseMs: timing.pauseMs, maxMs: timing.pauseMsMax };
   for (let tries = 1; ; tries++) {
     const failure = await post(url, notice, timing.timeoutMs);
     if (failure === undefined) return undefined;
     const { reason } = failure;
     if (failure.isFinal || tries >= timing.tries || signal.aborted) return { reason, tries };
-    await sleep(pauseMs * (0.5 + Math.random() / 2), undefined, { signal }).catch(() => {});
-    pauseMs = Math.min(2 * pauseMs, timing.pauseMsMax);
+    const pauseMs = equalJitterDelayMs(backoff, tries - 1, systemRandom);
+    await sleep(pauseMs, undefined, { signal }).catch(() => {});
   }
 }
 

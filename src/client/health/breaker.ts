@@ -4,6 +4,7 @@
  * successes close it, one failure opens it again. What began before it was half open is counted no more: those
  * calls tell of the time before. Pure: time and randomness are handed in.
  */
+import { equalJitterDelayMs } from '../../lib/backoff.js';
 import type { Random } from '../../lib/environment.js';
 import type { BreakerState } from '../api/balancing.js';
 import type { BreakerTerms } from '../balancers/config.js';
@@ -163,10 +164,9 @@ export class Breaker {
     const { openMs, maxOpenMs } = this.#terms;
     const wasClosedForLong = this.state === 'CLOSED' && nowMs - this.#closedAtMs >= maxOpenMs;
     if (wasClosedForLong) this.#openings = 0;
-    const longestMs = Math.min(openMs * 2 ** this.#openings, maxOpenMs);
-    this.#openings++;
+    const backoff = { baseMs: openMs, maxMs: maxOpenMs };
     this.state = 'OPEN';
-    this.#openUntilMs = nowMs + equalJitter(longestMs, this.#random);
+    this.#openUntilMs = nowMs + equalJitterDelayMs(backoff, this.#openings++, this.#random);
     this.#probes = [];
     return { state: 'OPEN', reason };
   }
@@ -179,11 +179,6 @@ export class Breaker {
     this.#probes = [];
     return { state: 'CLOSED', reason: `${this.#successes} calls in a row succeeded` };
   }
-}
-
-/** From half of it to all of it: callers that shut off together do not come back together. */
-function equalJitter(longestMs: number, random: Random): number {
-  return longestMs / 2 + random.below(Math.floor(longestMs / 2) + 1);
 }
 
 function describeShare(percent: number, calls: number, what: string): string {

@@ -3,7 +3,9 @@
  * server wants to be said of it. A refusal that asking again does not change is final.
  */
 
+import { systemRandom } from '../../client/core/random.js';
 import type { CallOptions, ClientLogger, InstanceState, Registration } from '../../client/index.js';
+import { equalJitterDelayMs } from '../../lib/backoff.js';
 import { systemTime } from '../../lib/time/system-clock.js';
 import { pause } from '../../lib/time/timeout.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
@@ -12,8 +14,7 @@ import { isRollcallError, RollcallError } from '../../model/errors.js';
 const ANSWER_MS_MAX = 5_000;
 /** Leaving does not wait longer for a cluster that does not answer. */
 const LEAVE_MS_MAX = 1_500;
-const AGAIN_MS_MIN = 200;
-const AGAIN_MS_MAX = 5_000;
+const RETRY_BACKOFF = { baseMs: 200, maxMs: 5_000 };
 
 export interface EnrolmentTerms {
   readonly register: (
@@ -105,8 +106,9 @@ export class Enrolment {
   }
 
   async #goOn(): Promise<void> {
-    for (let againMs = AGAIN_MS_MIN; !this.#isOver; againMs = Math.min(againMs * 2, AGAIN_MS_MAX)) {
-      await pause(systemTime, againMs * (0.5 + Math.random() / 2), this.#over.signal);
+    for (let failures = 0; !this.#isOver; failures++) {
+      const delayMs = equalJitterDelayMs(RETRY_BACKOFF, failures, systemRandom);
+      await pause(systemTime, delayMs, this.#over.signal);
       if (this.#isOver) return;
       try {
         return await this.#attempt();
@@ -132,7 +134,7 @@ export class Enrolment {
         if (this.#isOver) break;
         this.#terms.log.warn({ error, state }, 'the cluster could not be told');
         if (!isPassing(error)) break;
-        await pause(systemTime, AGAIN_MS_MIN, this.#over.signal);
+        await pause(systemTime, RETRY_BACKOFF.baseMs, this.#over.signal);
       }
     }
     this.#isTelling = false;

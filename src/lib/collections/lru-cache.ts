@@ -24,6 +24,11 @@ export class Recent<K, V> {
     return value;
   }
 
+  /** Returns the value without marking the entry as used. */
+  peek(key: K): V | undefined {
+    return this.#entries.get(key);
+  }
+
   /** Answers what had to go for it. */
   set(key: K, value: V): V | undefined {
     this.#entries.delete(key);
@@ -32,6 +37,10 @@ export class Recent<K, V> {
     const [[oldest, gone]] = this.#entries as unknown as [[K, V]];
     this.#entries.delete(oldest);
     return gone;
+  }
+
+  delete(key: K): void {
+    this.#entries.delete(key);
   }
 
   values(): IterableIterator<V> {

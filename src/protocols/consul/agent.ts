@@ -12,6 +12,7 @@ import type { RollWhole } from '../../catalog/catalog-reader.js';
 import { decodeSpec, instancePath, servicePath } from '../../codec/instance.js';
 import type { Messages } from '../../gen/index.js';
 import { groupBy, madeOnce } from '../../lib/collections/group-by.js';
+import { Recent } from '../../lib/collections/lru-cache.js';
 import { MEMBER_ITSELF } from '../../model/access.js';
 import { invalid, isRollcallError, RollcallError } from '../../model/errors.js';
 import { type Instance, statedOf } from '../../model/instance.js';
@@ -41,7 +42,9 @@ const REGISTER: typeof CATALOG.Register = {
  * What was registered at this member with a check, by who and where it is: a service that was silent for too long has left the roll, and
  * says only that it lives when it comes back. The oldest go first.
  */
-const registeredAt = madeOnce((_: Backing) => new Map<string, Messages['RegisterTtlRequest']>());
+const registeredAt = madeOnce(
+  (_: Backing) => new Recent<string, Messages['RegisterTtlRequest']>(CONSUL_REGISTERED_MAX),
+);
 
 function keyOf(asked: Asked, id: string): string {
   const { identities, namespace } = partyOf(asked);
@@ -49,12 +52,7 @@ function keyOf(asked: Asked, id: string): string {
 }
 
 function remember(asked: Asked, backing: Backing, message: Messages['RegisterTtlRequest']): void {
-  const known = registeredAt(backing);
-  const key = keyOf(asked, message.id);
-  known.delete(key);
-  known.set(key, message);
-  const [oldest] = known.keys();
-  if (known.size > CONSUL_REGISTERED_MAX) known.delete(oldest!);
+  registeredAt(backing).set(keyOf(asked, message.id), message);
 }
 
 function callerOf(asked: Asked): KeptCaller {
@@ -197,7 +195,7 @@ async function checked(asked: Asked, backing: Backing, isAlive: boolean): Promis
   const instance = own.find(({ id }) => ids.includes(id));
   if (instance && (await isRenewed(asked, backing, { instance, report: reportFor(instance) })))
     return DONE;
-  const known = ids.map((id) => registeredAt(backing).get(keyOf(asked, id))).find(Boolean);
+  const known = ids.map((id) => registeredAt(backing).peek(keyOf(asked, id))).find(Boolean);
   // A report restores an expired registration, but never displaces a successor.
   const hasSuccessor = instance !== undefined && instance.suspect !== true;
   // Programs that hear this register again.

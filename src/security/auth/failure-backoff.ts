@@ -1,5 +1,6 @@
 /** How long somebody waits who has failed again and again, by where he comes from and by whom he says he is. Pure. */
 
+import { exponentialDelayMs } from '../../lib/backoff.js';
 import { Recent } from '../../lib/collections/lru-cache.js';
 import { FAILURES_KNOWN_MAX } from '../../model/limits.js';
 
@@ -35,6 +36,9 @@ export class Patience {
     const left = Math.max(0, count - (nowMs - atMs) / FAILURE_FORGOTTEN_MS);
     this.#known.set(who, { count: left + 1, atMs: nowMs });
     if (left < FAILURES_FREE) return 0;
-    return Math.min(FIRST_WAIT_MS * 2 ** (left - FAILURES_FREE), this.#waitMsMax);
+    return exponentialDelayMs(
+      { baseMs: FIRST_WAIT_MS, maxMs: this.#waitMsMax },
+      left - FAILURES_FREE,
+    );
   }
 }

@@ -14,6 +14,7 @@ import type {
 import { CONTROL, textProblem } from '../../codec/fields.js';
 import { hasKeys, keysUrlProblem } from '../../codec/issuer.js';
 import { madeOnce } from '../../lib/collections/group-by.js';
+import { Recent } from '../../lib/collections/lru-cache.js';
 import type { Logger } from '../../lib/environment.js';
 import type { Bearer, IssuerRule } from '../../model/access.js';
 import { RollcallError } from '../../model/errors.js';
@@ -75,7 +76,7 @@ export class JwtBearers {
   readonly #ports: JwtPorts;
   readonly #keysOf = madeOnce((rule: IssuerRule) => new IssuerKeys(rule, this.#ports));
   /** By the hash of the token, the oldest first: nobody finds tokens in the memory of a member. */
-  readonly #known = new Map<string, Known>();
+  readonly #known = new Recent<string, Known>(JWTS_KNOWN_MAX);
   readonly #underWay = new Map<string, Promise<Checked>>();
   readonly #lanes: Promise<unknown>[] = Array(JWTS_VERIFIED_AT_ONCE).fill(Promise.resolve());
   #begun = 0;
@@ -87,7 +88,7 @@ export class JwtBearers {
   /** UNAUTHENTICATED for a token that is worth nothing, UNAVAILABLE when that cannot be told now. */
   identify(token: string): Checked | Promise<Checked> {
     const hash = createHash('sha256').update(token).digest('base64');
-    const known = this.#known.get(hash);
+    const known = this.#known.peek(hash);
     if (known !== undefined && this.#isGood(known)) return known.bearer;
     this.#known.delete(hash);
     const underWay = this.#underWay.get(hash);
@@ -133,11 +134,6 @@ export class JwtBearers {
     return verified;
   }
 
-  #remember(hash: string, known: Known): void {
-    if (this.#known.size >= JWTS_KNOWN_MAX) this.#known.delete(this.#known.keys().next().value!);
-    this.#known.set(hash, known);
-  }
-
   /** By what the token says of itself, which is not proven yet. */
   async #issuerOf({ token }: Shown): Promise<Issuer | RollcallError> {
     const { iss, aud = [] } = (await claimsOf(token)) ?? {};
@@ -168,7 +164,7 @@ export class JwtBearers {
     try {
       const { payload } = await this.#inTurn(() => verifyWithAny(token, keys, terms));
       const bearer = bearerOf(name, payload);
-      if (!(bearer instanceof RollcallError)) this.#remember(hash, { bearer, issuer, keys });
+      if (!(bearer instanceof RollcallError)) this.#known.set(hash, { bearer, issuer, keys });
       return bearer;
     } catch (error) {
       if (error instanceof errors.JWKSNoMatchingKey) return undefined;

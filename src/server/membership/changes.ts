@@ -2,7 +2,9 @@
  * The leader's part in who the members are: carries out what operators and newcomers ask, one change at a time, and
  * leads those that learn to their vote. An asker is answered when the change is committed, or cannot be any more.
  */
+
 import { isReadable } from '../../codec/membership.js';
+import { Recent } from '../../lib/collections/lru-cache.js';
 import type { Clock } from '../../lib/environment.js';
 import { memberNamed, signature } from '../../model/access.js';
 import { FIRST_VERSION, newsBetween } from '../../model/cluster-version.js';
@@ -74,7 +76,7 @@ export class MemberChanges {
   readonly #silentMs: number;
   #open: Open[] = [];
   /** Newcomers with barred names, by name. */
-  readonly #waiting = new Map<string, Waiting>();
+  readonly #waiting = new Recent<string, Waiting>(WAITING_NEWCOMERS_MAX);
   #steppedAtMs = 0;
 
   constructor(self: MemberId, ports: ChangesPorts, { silentMs }: Pick<Tuning, 'silentMs'>) {
@@ -195,7 +197,7 @@ export class MemberChanges {
         return held < raft.trimmedIndex ? undefined : raft.lastIndex - held;
       },
       newcomer: (name) => {
-        const waiting = this.#waiting.get(name);
+        const waiting = this.#waiting.peek(name);
         return waiting && nowMs - waiting.atMs <= WAITING_MS ? waiting.member : undefined;
       },
     };
@@ -206,10 +208,7 @@ export class MemberChanges {
   }
 
   #noteWaiting(member: ConfiguredMember): void {
-    this.#waiting.delete(member.name);
     this.#waiting.set(member.name, { member, atMs: this.#ports.clock.nowMs() });
-    const [oldest] = this.#waiting.keys();
-    if (this.#waiting.size > WAITING_NEWCOMERS_MAX) this.#waiting.delete(oldest!);
   }
 }
 

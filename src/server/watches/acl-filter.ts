@@ -6,6 +6,7 @@
  */
 
 import { isInstancePath, placeData } from '../../codec/instance.js';
+import { Recent } from '../../lib/collections/lru-cache.js';
 import type { EventBatch, TreeEvent } from '../../model/event.js';
 import { asRevision, NO_SESSION, type SessionId } from '../../model/ids.js';
 import { HISTORY_EVENTS_MAX } from '../../model/limits.js';
@@ -21,7 +22,7 @@ export class Visibility {
   #cut = new WeakMap<EventBatch, Map<string, EventBatch | undefined>>();
   #cutAt = 0;
   /** Lists that nodes had when they last went: the history still tells of what was below them. */
-  readonly #gone = new Map<string, number>();
+  readonly #gone = new Recent<string, number>(HISTORY_EVENTS_MAX);
 
   constructor(tree: Tree) {
     this.#tree = tree;
@@ -31,7 +32,7 @@ export class Visibility {
   note(events: readonly TreeEvent[]): void {
     for (const { type, path, aclId } of events) {
       if (type !== 'deleted') continue;
-      if (aclId !== 0) this.#noteGone(path, aclId);
+      if (aclId !== 0) this.#gone.set(path, aclId);
       else if (this.#gone.size > 0) this.#gone.delete(path);
     }
   }
@@ -72,12 +73,6 @@ export class Visibility {
     const events = this.#seenBy(identities, batch, channel);
     if (events.length === 0) return undefined;
     return { revision: batch.revision, events: events.map((event) => eventFor(session, event)) };
-  }
-
-  #noteGone(path: string, aclId: number): void {
-    this.#gone.delete(path);
-    this.#gone.set(path, aclId);
-    if (this.#gone.size > HISTORY_EVENTS_MAX) this.#gone.delete(this.#gone.keys().next().value!);
   }
 
   #cutFor(batch: EventBatch, { subscriber, channel }: Watch): EventBatch | undefined {
@@ -126,7 +121,7 @@ export class Visibility {
     }
     let above = at === undefined ? undefined : known.get(at);
     for (let name = unknown.pop(); name !== undefined; name = unknown.pop()) {
-      const formerly = this.#gone.get(name) ?? 0;
+      const formerly = this.#gone.peek(name) ?? 0;
       const { since, aclId: now } = this.#tree.accessAt(name) ?? { since: 0, aclId: formerly };
       above = { above, since, now, formerly };
       known.set(name, above);

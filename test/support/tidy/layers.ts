@@ -265,7 +265,14 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     folder: 'integrations/servers',
-    imports: ['model', 'lib/time', 'lifecycle', 'rpc/health-service.ts', 'client/core/log.ts'],
+    imports: [
+      'model',
+      'lib/time',
+      'lifecycle',
+      'rpc/health-service.ts',
+      'client/core/log.ts',
+      'client/core/random.ts',
+    ],
     types: ['client/index.ts'],
     packages: ['@grpc/grpc-js', '@hono/node-server', 'node:'],
   },

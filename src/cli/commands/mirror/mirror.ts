@@ -3,6 +3,7 @@
  * registry says, what stands on the roll, and the rounds that bring the second in line with the first. Invariant: a
  * registry that cannot be asked changes nothing.
  */
+
 import { setTimeout as pass } from 'node:timers/promises';
 import { MIRRORED_FROM } from '../../../catalog/reserved-tags.js';
 import { Bell } from '../../../client/core/observable.js';
@@ -10,6 +11,7 @@ import type { Client, Election, Registration } from '../../../client/index.js';
 import { isPassing } from '../../../client/registration/id-claim.js';
 import { instancePath, SERVICES_ROOT } from '../../../codec/instance.js';
 import { count, describeDuration } from '../../../format/units.js';
+import { exponentialDelayMs } from '../../../lib/backoff.js';
 import {
   MIRROR_ACTS_MAX,
   MIRROR_DOUBT_MS,
@@ -99,7 +101,7 @@ export class Mirror {
   }
 
   async #followSource(signal: AbortSignal): Promise<void> {
-    for (let pauseMs = RETRY_MS; !signal.aborted; pauseMs = Math.min(pauseMs * 2, RETRY_MS_MAX)) {
+    for (let failures = 0; !signal.aborted; failures++) {
       const attempt = new AbortController();
       const giveUp = () => attempt.abort();
       let steady: NodeJS.Timeout | undefined;
@@ -108,7 +110,7 @@ export class Mirror {
         for await (const read of this.#source.follow(AbortSignal.any([signal, attempt.signal]))) {
           steady ??= setTimeout(() => {
             this.#report.reached();
-            pauseMs = RETRY_MS;
+            failures = 0;
           }, STEADY_MS);
           // What nobody has looked at yet is still the first.
           isFirst ||= this.#heard?.isFirst === true;
@@ -120,6 +122,7 @@ export class Mirror {
         if (!signal.aborted) this.#report.lost(error);
       }
       clearTimeout(steady);
+      const pauseMs = exponentialDelayMs({ baseMs: RETRY_MS, maxMs: RETRY_MS_MAX }, failures);
       await pass(pauseMs, undefined, { signal }).catch(() => {});
     }
   }

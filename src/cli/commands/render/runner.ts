@@ -2,9 +2,11 @@
  * Keeps files as the roll is, and runs a command when one of them has changed. The command runs after the first look in any case:
  * nobody knows whether an earlier process got that far. Whatever fails is told and tried again, until it succeeds.
  */
+
 import { readFile, stat } from 'node:fs/promises';
 import { route } from '../../../catalog/routing.js';
 import type { Client, Instance } from '../../../client/index.js';
+import { exponentialDelayMs } from '../../../lib/backoff.js';
 import { maybe, writeWhole } from '../../../lib/fs/atomic-write.js';
 import { systemTime } from '../../../lib/time/system-clock.js';
 import { within } from '../../../lib/time/timeout.js';
@@ -41,8 +43,7 @@ interface Lists {
 }
 
 /** After the first failure; each further pause is twice as long. */
-const AGAIN_MS = 1_000;
-const AGAIN_MS_MAX = 60_000;
+const RETRY_BACKOFF = { baseMs: 1_000, maxMs: 60_000 };
 const MODE = 0o644;
 const PERMISSIONS = 0o7777;
 
@@ -65,7 +66,7 @@ export async function keepRendered(
   for (let failures = 0; !signal.aborted; ) {
     // Only who asks gets the latest.
     coming ??= latest.next();
-    const pauseMs = Math.min(AGAIN_MS * 2 ** (failures - 1), AGAIN_MS_MAX);
+    const pauseMs = exponentialDelayMs(RETRY_BACKOFF, failures - 1);
     const come = failures === 0 ? await coming : await within(systemTime, pauseMs, coming);
     if (come?.done === true) return;
     if (come !== undefined) coming = undefined;

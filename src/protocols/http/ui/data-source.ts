@@ -14,6 +14,7 @@ import {
 } from '../../../api/member-fanout.js';
 import { answerOf, memberNames } from '../../../api/operation.js';
 import type { RollSet } from '../../../catalog/catalog-reader.js';
+import { Recent } from '../../../lib/collections/lru-cache.js';
 import type { Clock } from '../../../lib/environment.js';
 import { isRollcallError, RollcallError } from '../../../model/errors.js';
 import { NO_INDEX } from '../../../model/ids.js';
@@ -151,7 +152,7 @@ interface Kept {
 export class Memory {
   readonly #clock: Clock;
   /** By the question; what was asked for last comes last. */
-  readonly #kept = new Map<string, Kept>();
+  readonly #kept = new Recent<string, Kept>(PAGE_ANSWERS_MAX);
   /** How often something new was answered. */
   news = 0;
 
@@ -189,11 +190,8 @@ export class Memory {
   lately<Answer>(question: string, ageMsMax: number, ask: () => Promise<Answer>): Promise<Answer> {
     const nowMs = this.#clock.nowMs();
     const known = this.#kept.get(question);
-    this.#kept.delete(question);
-    if (known !== undefined && nowMs - known.askedAtMs < ageMsMax) {
-      this.#kept.set(question, known);
+    if (known !== undefined && nowMs - known.askedAtMs < ageMsMax)
       return known.answer as Promise<Answer>;
-    }
     const asked = ask();
     const kept: Kept = { askedAtMs: nowMs, answer: known?.answer ?? asked };
     this.#kept.set(question, kept);
@@ -205,8 +203,6 @@ export class Memory {
       // Whoever waits for it hears why; the next one asks again.
       () => this.#kept.delete(question),
     );
-    const [oldest] = this.#kept.keys();
-    if (this.#kept.size > PAGE_ANSWERS_MAX) this.#kept.delete(oldest!);
     return kept.answer as Promise<Answer>;
   }
 }

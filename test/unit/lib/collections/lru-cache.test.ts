@@ -11,3 +11,14 @@ it('lets go of what was used longest ago, and says so', () => {
   recent.clear();
   expect(recent.size).toBe(0);
 });
+
+it('peek does not protect an entry from eviction, and delete frees a slot', () => {
+  const cache = new Recent<string, number>(2);
+  cache.set('a', 1);
+  cache.set('b', 2);
+  expect(cache.peek('a')).toBe(1);
+  expect(cache.set('c', 3)).toBe(1);
+  cache.delete('c');
+  expect(cache.set('d', 4)).toBeUndefined();
+  expect([...cache.values()]).toEqual([2, 4]);
+});
