@@ -1,19 +1,17 @@
 /** Formats the instance counts of a service, and the progress of its rollout. */
-import type { ServiceSummary } from '../client/index.js';
 import type { Rollout } from '../model/rollout.js';
 
+type StateCounts = Readonly<
+  Record<'expected' | 'up' | 'starting' | 'draining' | 'down' | 'suspect' | 'lost', number>
+>;
+
 /** "1 of 10 UP"; "1 UP" where nobody has said how many there are to be. */
-export function describeUp({ expected, up }: Pick<ServiceSummary, 'expected' | 'up'>): string {
+export function describeUp({ expected, up }: Pick<StateCounts, 'expected' | 'up'>): string {
   return expected === 0 ? `${up} UP` : `${up} of ${expected} UP`;
 }
 
 /** "1 of 10 UP, 2 DRAINING". */
-export function describeStates(
-  summary: Pick<
-    ServiceSummary,
-    'expected' | 'up' | 'starting' | 'draining' | 'down' | 'suspect' | 'lost'
-  >,
-): string {
+export function describeStates(summary: StateCounts): string {
   const { starting, draining, down, suspect, lost } = summary;
   const others = {
     STARTING: starting,

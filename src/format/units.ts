@@ -25,6 +25,12 @@ export function describeSize(bytes: number): string {
   return `${value.toFixed(digits)} ${UNITS[unit]}`;
 }
 
+/** Formats a request latency with two or three significant digits: "0.25 ms", "42 ms", "1.2 s". */
+export function describeLatency(ms: number): string {
+  const round = (value: number) => (value >= 10 ? Math.round(value) : Number(value.toPrecision(2)));
+  return ms < 999.5 ? `${round(ms)} ms` : `${round(ms / 1_000)} s`;
+}
+
 /** "1 node", "2 nodes". */
 export function count(number: number, one: string, many = `${one}s`): string {
   return `${number} ${number === 1 ? one : many}`;

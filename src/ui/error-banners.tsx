@@ -1,6 +1,8 @@
 /** What stands in the way of all pages: said once, above them, with what to do. What was seen stays below, marked as old. */
+
 import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
+import { asSentence } from '../format/sentence.js';
 import type { Refusal } from './api-client.js';
 import { clock, memberClock, span } from './clock.js';
 import { Command } from './commands.js';
@@ -119,7 +121,7 @@ function Refused({ refusal }: { readonly refusal: Refusal }) {
   return (
     <Banner kind="risk">
       <p>
-        <b>{REFUSALS[code] ?? 'The member cannot tell it now.'}</b> {withCode(sentence(message))}
+        <b>{REFUSALS[code] ?? 'The member cannot tell it now.'}</b> {withCode(asSentence(message))}
       </p>
     </Banner>
   );
@@ -128,10 +130,6 @@ function Refused({ refusal }: { readonly refusal: Refusal }) {
 /** Members write commands between backticks. */
 function withCode(text: string): ComponentChildren {
   return text.split('`').map((part, i) => (i % 2 === 0 ? part : <code key={part}>{part}</code>));
-}
-
-function sentence(text: string): string {
-  return text.charAt(0).toUpperCase() + text.slice(1).replace(/[^.?!]$/, '$&.');
 }
 
 const isNoted = signal(recall('open') === 'noted');

@@ -1,7 +1,10 @@
 /** How well something is, in one sign and a few words. A sum is never better than its parts. */
+
+import { describeStates } from '../format/expected-instances.js';
+import { describeLatency } from '../format/units.js';
 import { isHealthy } from '../model/instance.js';
 import type { Calls, Counts, InstanceRow, ServiceRow } from '../model/ui-views.js';
-import { counted, latency, rate, share, whole } from './numbers.js';
+import { counted, rate, share, whole } from './numbers.js';
 import { Sign, type SignName } from './status-icons.js';
 
 const LEVELS = { healthy: 'well', degraded: 'risk', down: 'broken' } as const;
@@ -17,24 +20,7 @@ export function isHealthyRow({ state, isSuspect }: InstanceRow): boolean {
 
 /** "9 of 12 UP: fewer instances are UP than expected" */
 export function healthText(row: ServiceRow): string {
-  return row.reasonText === '' ? countsText(row) : `${countsText(row)}: ${row.reasonText}`;
-}
-
-/** "9 of 12 UP, 1 DRAINING" */
-function countsText(row: ServiceRow): string {
-  const { up, expected, starting, draining, down, suspect, lost } = row;
-  const first = expected > 0 ? `${whole(up)} of ${whole(expected)} UP` : `${whole(up)} UP`;
-  const rest = [
-    [starting, 'STARTING'],
-    [draining, 'DRAINING'],
-    [down, 'DOWN'],
-    [suspect, 'SUSPECT'],
-    [lost, 'LOST'],
-  ] as const;
-  const others = rest
-    .filter(([count]) => count > 0)
-    .map(([count, word]) => `${whole(count)} ${word}`);
-  return [first, ...others].join(', ');
+  return row.reasonText === '' ? describeStates(row) : `${describeStates(row)}: ${row.reasonText}`;
 }
 
 /** Of all requests: less than this is no colour's business. */
@@ -88,9 +74,9 @@ export function CallNumbers({ calls, silent }: Telling) {
       <dl class="numbers">
         <Figure name="a second" value={rate(perSecond)} />
         <Figure name={`failed (${share(failedShare)})`} value={whole(failures)} isBad={isFailing} />
-        <Figure name="median" value={latency(medianMs)} />
-        <Figure name="99 % within" value={latency(p99Ms)} />
-        <Figure name="slowest" value={latency(maxMs)} />
+        <Figure name="median" value={describeLatency(medianMs)} />
+        <Figure name="99 % within" value={describeLatency(p99Ms)} />
+        <Figure name="slowest" value={describeLatency(maxMs)} />
       </dl>
       <p class="faint">
         In the last minute, as {counted(callers, 'caller')} {callers === 1 ? 'tells' : 'tell'}

@@ -2,6 +2,7 @@
 
 import { signal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
+import { describeLatency } from '../format/units.js';
 import type { GoneRow, InstanceRow, ServiceRow, ServiceView } from '../model/ui-views.js';
 import { askDrain, askTakeOff, undrain } from './actions.js';
 import { Command, command } from './commands.js';
@@ -9,7 +10,7 @@ import { Act } from './confirm-dialog.js';
 import { CopyButton } from './copy.js';
 import type { Listing } from './feed.js';
 import { isHealthyRow } from './health.js';
-import { latency, share, whole } from './numbers.js';
+import { share, whole } from './numbers.js';
 import { personOf } from './people.js';
 import { hrefOf, place, refine } from './router.js';
 import { type SteadyRow, useSteady } from './stable-list.js';
@@ -185,7 +186,7 @@ function Row({ row, isGone, view, hasCalls }: InTable & SteadyRow<InstanceRow>) 
           <Age of={joined} key={joined} /> ago
         </td>
         {hasCalls && <td class="wide number">{calls && share(calls.failedShare)}</td>}
-        {hasCalls && <td class="wide number">{calls && latency(calls.p99Ms)}</td>}
+        {hasCalls && <td class="wide number">{calls && describeLatency(calls.p99Ms)}</td>}
         <td class="does">{!isGone && <Doing row={row} view={view} />}</td>
       </tr>
       {isOpen && (

@@ -20,20 +20,8 @@ function short(value: number): string {
   return value >= 1 ? SHORT.format(value) : TWO_DIGITS.format(value);
 }
 
-/** "4 ms", "1.2 s" */
-export function latency(ms: number): string {
-  return ms < 999.5 ? `${short(ms)} ms` : `${short(ms / 1_000)} s`;
-}
-
 /** "0.02 %". What is not nothing never reads as nothing. */
 export function share(part: number): string {
   if (part > 0 && part < 0.0001) return '<\u00a00.01\u00a0%';
   return `${(part * 100).toFixed(part < 0.01 && part > 0 ? 2 : part === 0 ? 0 : 1)}\u00a0%`;
-}
-
-/** "31 bytes", "12 KiB" */
-export function size(bytes: number): string {
-  if (bytes < 1_024) return counted(bytes, 'byte');
-  if (bytes < 1_024 ** 2) return `${short(bytes / 1_024)} KiB`;
-  return `${short(bytes / 1_024 ** 2)} MiB`;
 }

@@ -1,10 +1,12 @@
 /** All services, those with a problem first. The member filters, orders and counts: the page never asks for everything. */
+
 import { useRef } from 'preact/hooks';
+import { describeLatency } from '../format/units.js';
 import type { ServiceRow, ServicesView } from '../model/ui-views.js';
 import { type Listing, see } from './feed.js';
 import { Filter, Pick } from './filter.js';
 import { healthText, levelOf, NOTABLE_SHARE } from './health.js';
-import { latency, rate, share, whole } from './numbers.js';
+import { rate, share, whole } from './numbers.js';
 import { Loading } from './overview.js';
 import { hrefOf, place, refine } from './router.js';
 import { type SteadyRow, useSteady } from './stable-list.js';
@@ -158,9 +160,9 @@ function Row({ row, isGone, hasCalls }: SteadyRow<ServiceRow> & { readonly hasCa
           <td class={`number wide ${calls && calls.failedShare >= NOTABLE_SHARE ? 'bad' : ''}`}>
             {calls && share(calls.failedShare)}
           </td>
-          <td class="number wide">{calls && latency(calls.medianMs)}</td>
-          <td class="number wide">{calls && latency(calls.p99Ms)}</td>
-          <td class="number wide">{calls && latency(calls.maxMs)}</td>
+          <td class="number wide">{calls && describeLatency(calls.medianMs)}</td>
+          <td class="number wide">{calls && describeLatency(calls.p99Ms)}</td>
+          <td class="number wide">{calls && describeLatency(calls.maxMs)}</td>
         </>
       )}
     </tr>

@@ -1,11 +1,12 @@
 /** What can be done to a value: each time with the difference that it makes, and only over the version that was seen. */
+import { describeSize } from '../format/units.js';
 import type { ValuesView, ValueVersion } from '../model/ui-views.js';
 import { apiPath, ask } from './api-client.js';
 import { command } from './commands.js';
 import { type Answers, put } from './confirm-dialog.js';
 import { Difference } from './difference.js';
 import { frame } from './feed.js';
-import { counted, size } from './numbers.js';
+import { counted } from './numbers.js';
 import { go, hrefOf } from './router.js';
 import { textOf } from './value-text.js';
 
@@ -99,7 +100,7 @@ export function Replacing({ before, after }: Record<'before' | 'after', ArrayBuf
   if (old !== undefined && fresh !== undefined) return <Difference before={old} after={fresh} />;
   return (
     <p>
-      {size(after.byteLength)} take the place of {size(before.byteLength)}.
+      {describeSize(after.byteLength)} take the place of {describeSize(before.byteLength)}.
     </p>
   );
 }
@@ -126,7 +127,7 @@ export function askReplace(path: string, now: Value, file: File): void {
     title: `Write ${file.name} over ${path}?`,
     body: (
       <p>
-        {size(file.size)} take the place of {size(now.bytes)}, byte for byte.
+        {describeSize(file.size)} take the place of {describeSize(now.bytes)}, byte for byte.
       </p>
     ),
     command: ({ reason }) =>

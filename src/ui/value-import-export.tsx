@@ -1,11 +1,12 @@
 /** Writes values into a file, and those of a file into the tree: each compared with what is there before anything is asked. */
+import { describeSize } from '../format/units.js';
 import { PAGE_FILE_BYTES_MAX } from '../model/limits.js';
 import { isWithin, parentPath, ROOT } from '../model/path.js';
 import { ask, Refusal } from './api-client.js';
 import { command } from './commands.js';
 import { type Answers, put } from './confirm-dialog.js';
 import { frame } from './feed.js';
-import { counted, size, whole } from './numbers.js';
+import { counted, whole } from './numbers.js';
 import { type Note, tell } from './toasts.js';
 import { namesOf, Replacing, saveFile, valuePath, write } from './value-actions.js';
 import {
@@ -45,7 +46,9 @@ async function list(
 }
 
 function tooMuch(instead: string): Error {
-  return new Error(`That is more than ${size(PAGE_FILE_BYTES_MAX)}. In a terminal: ${instead}`);
+  return new Error(
+    `That is more than ${describeSize(PAGE_FILE_BYTES_MAX)}. In a terminal: ${instead}`,
+  );
 }
 
 export async function exportValues(path: string): Promise<void> {

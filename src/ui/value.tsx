@@ -2,6 +2,7 @@
 
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
+import { describeSize } from '../format/units.js';
 import type { ValuesView, ValueVersion } from '../model/ui-views.js';
 import { Command, command } from './commands.js';
 import { Act } from './confirm-dialog.js';
@@ -9,7 +10,6 @@ import { CopyButton } from './copy.js';
 import { Difference } from './difference.js';
 import { beginDraft, draftOf, Editor } from './editor.js';
 import { FileButton } from './fields.js';
-import { size } from './numbers.js';
 import { personOf } from './people.js';
 import { hrefOf, place } from './router.js';
 import { Moment } from './times.js';
@@ -37,7 +37,7 @@ export function ValueCard({ view, value }: { readonly view: ValuesView; readonly
       <p class="facts-line">
         Version {version}
         {who && <>, {personOf(who)}</>}, <Moment at={time} key={revision} />
-        {why && <>, “{why}”</>}, {size(bytes)}
+        {why && <>, “{why}”</>}, {describeSize(bytes)}
       </p>
       <div class="value-and-past">
         {draft !== undefined ? (

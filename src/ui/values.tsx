@@ -1,12 +1,14 @@
 /** The tree of values: names that lead to what they hold. */
+
 import { useSignal } from '@preact/signals';
+import { describeSize } from '../format/units.js';
 import type { ValuesView } from '../model/ui-views.js';
 import { Command, command } from './commands.js';
 import { Act } from './confirm-dialog.js';
 import { beginDraft, draftOf, Editor } from './editor.js';
 import { type Listing, see } from './feed.js';
 import { Filter } from './filter.js';
-import { counted, size } from './numbers.js';
+import { counted } from './numbers.js';
 import { Loading } from './overview.js';
 import { go, hrefOf, place } from './router.js';
 import { Sign } from './status-icons.js';
@@ -199,7 +201,7 @@ function Children({ view, find, isEarlier }: Found) {
                 <bdi>{find === '' ? namesOf(child.path).at(-1) : child.path}</bdi>
               </a>
             </th>
-            <td class="number">{child.bytes > 0 ? size(child.bytes) : ''}</td>
+            <td class="number">{child.bytes > 0 ? describeSize(child.bytes) : ''}</td>
             <td class="number faint">
               {child.children > 0 ? counted(child.children, 'value') : ''}
             </td>

@@ -8,7 +8,7 @@ import type {
   ServiceCalls,
   SplitCalls,
 } from '../../client/index.js';
-import { count, describeDuration } from '../../format/units.js';
+import { count, describeLatency } from '../../format/units.js';
 import { noteSilent } from '../cluster-status.js';
 import type { Command, Flags } from '../context.js';
 import { hintService } from '../hints/not-found.js';
@@ -26,9 +26,9 @@ const FIGURES: readonly Column<CallStats>[] = [
     align: 'right',
     paint: (text, { failures }) => (failures > 0 ? paint('red', text) : text),
   },
-  { title: 'MEDIAN', value: ({ medianMs }) => describeMs(medianMs), align: 'right' },
-  { title: 'P99', value: ({ p99Ms }) => describeMs(p99Ms), align: 'right' },
-  { title: 'SLOWEST', value: ({ maxMs }) => describeMs(maxMs), align: 'right' },
+  { title: 'MEDIAN', value: ({ medianMs }) => describeLatency(medianMs), align: 'right' },
+  { title: 'P99', value: ({ p99Ms }) => describeLatency(p99Ms), align: 'right' },
+  { title: 'SLOWEST', value: ({ maxMs }) => describeLatency(maxMs), align: 'right' },
 ];
 
 const SERVICES: readonly Column<ServiceCalls>[] = [
@@ -95,9 +95,9 @@ function describeSplit(reports: readonly SplitCalls[]): string {
 
 function describeSum(sum: ServiceCalls): string {
   const { service, requests, failures, callers } = sum;
-  const [median, p99] = [describeMs(sum.medianMs), describeMs(sum.p99Ms)];
+  const [median, p99] = [describeLatency(sum.medianMs), describeLatency(sum.p99Ms)];
   const numbers = `${count(requests, 'request')} of ${count(callers, 'caller')}, ${failures} failed`;
-  return `${service}: ${numbers}; median ${median}, p99 ${p99}, slowest ${describeMs(sum.maxMs)}`;
+  return `${service}: ${numbers}; median ${median}, p99 ${p99}, slowest ${describeLatency(sum.maxMs)}`;
 }
 
 function describeFailures({ requests, failures }: CallStats): string {
@@ -105,8 +105,4 @@ function describeFailures({ requests, failures }: CallStats): string {
   // `toPrecision` alone prints 100 as 1.0e+2.
   const percent = Number(((100 * failures) / requests).toPrecision(2));
   return `${failures} (${percent}%)`;
-}
-
-function describeMs(ms: number): string {
-  return ms < 100 ? `${Number(ms.toPrecision(2))}ms` : describeDuration(ms);
 }

@@ -2,10 +2,12 @@
  * `rollcall completion SHELL` prints what a shell sources; the hidden `__complete` answers it. Invariant: Tab
  * never waits for a cluster, never shows an error, and never changes anything.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Argument, type Option } from 'commander';
 import type { BalancerName, Client } from '../../client/index.js';
 import { describeSession, place } from '../../format/names.js';
+import { count } from '../../format/units.js';
 import { COMPLETIONS_MAX } from '../../model/client-limits.js';
 import { childPath, parentPath, ROOT } from '../../model/path.js';
 import type { Command } from '../context.js';
@@ -342,7 +344,7 @@ async function services(client: Client): Promise<Candidate[]> {
   const found = await client.services();
   return found.map(({ service, instances }) => ({
     value: service,
-    about: `${instances} ${instances === 1 ? 'instance' : 'instances'}`,
+    about: count(instances, 'instance'),
   }));
 }
 

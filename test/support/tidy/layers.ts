@@ -234,7 +234,7 @@ export const LAYERS: readonly Layer[] = [
   { folder: 'format', imports: ['model'], types: ['client/index.ts'] },
   {
     folder: 'ui',
-    imports: ['model'],
+    imports: ['model', 'format'],
     packages: ['preact', '@preact/signals', 'diff'],
   },
   { folder: 'client', imports: CLIENT, packages: [...GRPC, 'node:'] },

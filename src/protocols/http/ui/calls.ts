@@ -2,6 +2,7 @@
 
 import { areCallsFailing } from '../../../catalog/service-health.js';
 import { isSlow, SLOW_MS } from '../../../format/alert-thresholds.js';
+import { describeLatency } from '../../../format/units.js';
 import type { CallsRow } from '../../../gen/index.js';
 import { CallTimes } from '../../../lib/latency-histogram.js';
 import { CALLS_MINUTES } from '../../../model/limits.js';
@@ -102,7 +103,7 @@ async function problemIn(sight: Sight, [service, calls]: [string, Calls]): Promi
   const place = { cause: `services/${encodeURIComponent(service)}`, causeText: 'Which instances' };
   const usual = minutes.map(({ p99Ms }) => p99Ms).sort((a, b) => a - b);
   if (!isSlow(calls, usual[usual.length >> 1] ?? 0)) return [];
-  const text = `One in a hundred calls to ${service} takes ${(calls.p99Ms / 1_000).toFixed(1)} s or more`;
+  const text = `One in a hundred calls to ${service} takes ${describeLatency(calls.p99Ms)} or more`;
   const since = beganAt(minutes, ({ p99Ms }) => p99Ms > SLOW_MS);
   return [{ level: 'broken', word: 'SLOW', text, since: since ?? sight.time, ...place }];
 }

@@ -1,10 +1,10 @@
 /** Who has left a service, whether he is back, and why: a list that merely gets shorter hides the cause. */
 
 import { adviseOn, describeReason } from '../../../format/reasons.js';
+import { asSentence } from '../../../format/sentence.js';
 import type { Departure } from '../../../model/audit-records.js';
 import type { GoneRow } from '../../../model/ui-views.js';
 import type { Sight } from './data-source.js';
-import { asSentence } from './sentence.js';
 
 /** Newest first; each once. */
 export async function goneFrom(sight: Sight, service: string, since: number): Promise<GoneRow[]> {

@@ -15,13 +15,13 @@ import {
   troubleOf,
 } from '../../../format/member-health.js';
 import { describeSession } from '../../../format/names.js';
+import { asSentence } from '../../../format/sentence.js';
 import { tokenWarning } from '../../../format/tokens.js';
 import { NO_SESSION } from '../../../model/ids.js';
 import { PAGE_ROWS_MAX } from '../../../model/limits.js';
 import { quorumSize } from '../../../model/membership.js';
 import type { ClusterView, MemberRow, Problem } from '../../../model/ui-views.js';
 import { AGE_MS_MAX, type Sight } from './data-source.js';
-import { asSentence } from './sentence.js';
 
 export async function pictureOf(sight: Sight): Promise<Picture | undefined> {
   const [known, own, others] = await Promise.all([
