@@ -22,7 +22,7 @@ const STARTED = {
 /** Nearly every command needs most of them, and none of them loads a package: one file in place of thirty. */
 const CORE = {
   name: 'core',
-  test: /[\\/]dist[\\/](lib(?![\\/](fs|time)[\\/])|model|admission|codec|state|raft|gen|catalog)[\\/]/,
+  test: /[\\/]dist[\\/](lib(?![\\/](fs|time)[\\/])|model|admission|codec|state|raft|gen(?![\\/]descriptors)|catalog)[\\/]/,
 };
 
 /** Smaller to load, and to download. Functions keep their names, for whoever reads a trace. */

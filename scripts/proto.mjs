@@ -7,6 +7,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import protobuf from 'protobufjs';
+import { generateDescriptors } from './proto-descriptors.mjs';
 
 const PROTO = fileURLToPath(new URL('../proto/', import.meta.url));
 const SOURCES = fileURLToPath(new URL('../src/', import.meta.url));
@@ -15,6 +16,12 @@ const PACKAGE_FILE = new URL('../package.json', import.meta.url);
 const PACKAGE = 'rollcall.v1';
 const LINE_MAX = 100;
 const MODULES = ['errors', 'tree', 'sessions', 'catalog', 'calls', 'cluster', 'access'];
+/** The files that gRPC server reflection serves. The peer protocol is not among them. */
+const REFLECTED = [
+  ...MODULES.map((name) => `rollcall/v1/${name}.proto`),
+  'grpc/reflection/v1/reflection.proto',
+  'grpc/health/v1/health.proto',
+];
 
 const NUMBERS = new Set(['double', 'float', 'int32', 'uint32', 'sint32', 'fixed32', 'sfixed32']);
 const LONGS = new Set(['int64', 'uint64', 'sint64', 'fixed64', 'sfixed64']);
@@ -37,6 +44,8 @@ export function generate() {
   files.set('index.ts', indexText(all));
   files.set('tags.ts', tagsText(all));
   files.set('protos.ts', protosText());
+  const reflected = REFLECTED.map((name) => ({ name, source: readFileSync(PROTO + name, 'utf8') }));
+  files.set('descriptors.ts', generateDescriptors(reflected));
   files.set('version.ts', versionText());
   return files;
 }

@@ -38,7 +38,7 @@ export function loadSchema(files: readonly string[]): Schema {
 }
 
 /** Without its comments. */
-export function readProto(name: string): string {
+function readProto(name: string): string {
   const source = PROTOS[name];
   assert(source !== undefined, `there is no ${name}`);
   return source;
