@@ -47,7 +47,7 @@ export const ACCESS: OperationsOf<wire.Services['Access']> = {
   Preview: read(
     'losses',
     ({ rule, removed }) => {
-      const act = { who: '', reason: '' };
+      const act = { actor: '', reason: '' };
       const { kind = '', name = '' } = rule ?? {};
       const change = removed
         ? removeRuleBody({ kind, name, ...act })
@@ -66,7 +66,7 @@ export const ACCESS: OperationsOf<wire.Services['Access']> = {
       return problem === undefined ? { type: 'explain', identities, verb, path } : invalid(problem);
     },
     ({ verdict, mode, identities }) => {
-      return { allowed: verdict.isAllowed, why: verdict.why, mode, identities };
+      return { allowed: verdict.isAllowed, reason: verdict.reason, mode, identities };
     },
   ),
 };
@@ -82,12 +82,12 @@ function ruleChange(
 
 function setRuleBody({
   rule,
-  who,
+  actor,
   reason,
-}: Pick<wire.SetRuleRequest, 'rule' | 'who' | 'reason'>): SetRule | RollcallError {
+}: Pick<wire.SetRuleRequest, 'rule' | 'actor' | 'reason'>): SetRule | RollcallError {
   const found = ruleFrom(rule);
   if ('code' in found) return found;
-  return { kind: 'setRule', name: rule?.name ?? '', rule: found, who, why: reason };
+  return { kind: 'setRule', name: rule?.name ?? '', rule: found, actor, reason };
 }
 
 function removeRuleBody(
@@ -95,7 +95,13 @@ function removeRuleBody(
 ): RemoveRule | RollcallError {
   const what = RULE_KINDS.find((kind) => kind === message.kind);
   if (what === undefined) return unknownKind(message.kind);
-  return { kind: 'removeRule', what, name: message.name, who: message.who, why: message.reason };
+  return {
+    kind: 'removeRule',
+    what,
+    name: message.name,
+    actor: message.actor,
+    reason: message.reason,
+  };
 }
 
 function ruleFrom(message: wire.AccessRule | undefined): Rule | RollcallError {

@@ -23,7 +23,7 @@ const MINUTES_DEFAULT = CALLS_INSTANCE_MINUTES;
 const OTHERS_MS_MAX = 1_500;
 
 export async function callsFor(
-  { service: name, minutes: wanted, own }: wire.CallsRequest,
+  { service: name, minutes: wanted, localOnly }: wire.CallsRequest,
   { service }: { readonly service: Service },
   { party, timeoutMs }: Questioner,
 ): Promise<Outgoing<wire.CallsResponse> | RollcallError> {
@@ -32,8 +32,8 @@ export async function callsFor(
   const minutes = wanted || MINUTES_DEFAULT;
   if (minutes > CALLS_MINUTES) return invalid(`minutes must be at most ${CALLS_MINUTES}`);
   const page = service.calls({ service: name, minutes }, party);
-  if (own) return shown(page, []);
-  const question = { name: 'Calls', request: { service: name, minutes, own: true } } as const;
+  if (localOnly) return shown(page, []);
+  const question = { name: 'Calls', request: { service: name, minutes, localOnly: true } } as const;
   const patienceMs = Math.min(OTHERS_MS_MAX, timeoutMs / 2 || OTHERS_MS_MAX);
   const { answers, silent } = await askOthers(service, question, { party, timeoutMs: patienceMs });
   return shown(sumOf([page, ...answers.map(pageFrom)]), silent);
@@ -77,10 +77,14 @@ function reportsOf(
   const sums = new Map<number, SplitReport>();
   const current = pages.filter((page) => page.split === split);
   for (const report of current.flatMap(({ reports }) => reports)) {
-    const found = sums.get(report.who);
+    const found = sums.get(report.identityHash);
     const add = (side: 'old' | 'new') =>
       faredOf(report[side].times, found?.[side].times ?? NO_CALLS);
-    sums.set(report.who, { who: report.who, old: add('old'), new: add('new') });
+    sums.set(report.identityHash, {
+      identityHash: report.identityHash,
+      old: add('old'),
+      new: add('new'),
+    });
   }
   const deniedReports = current.reduce((sum, page) => sum + page.deniedReports, 0);
   return { split, reports: [...sums.values()], deniedReports };
@@ -104,17 +108,17 @@ function summed(rows: readonly CallsFigures[]): Summed[] {
 
 function shown(
   { services, instances, minutes, split, reports, deniedReports }: CallsPage,
-  silent: readonly string[],
+  unreachableMembers: readonly string[],
 ): Outgoing<wire.CallsResponse> {
   return {
     services: services.map(rowOf),
     instances: instances.map(rowOf),
     minutes: minutes.map(rowOf),
-    silent,
+    unreachableMembers,
     split,
     deniedReports,
-    reports: reports.map(({ who, old, new: fresh }) => ({
-      who,
+    reports: reports.map(({ identityHash, old, new: fresh }) => ({
+      identityHash,
       oldVersion: old.times,
       newVersion: fresh.times,
     })),

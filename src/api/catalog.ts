@@ -156,13 +156,13 @@ export const CATALOG: OperationsOf<
       return { settings: settingsMessage(settings, { version, revision }), revision };
     },
   },
-  SetOverride: change(({ service, id, action, who, reason, until }) => {
+  SetOverride: change(({ service, id, action, actor, reason, until }) => {
     if (action !== 'drain' && action !== 'deregister')
       return invalid(`action must be drain or deregister, not "${action}"`);
-    return { kind: 'setOverride', service, id, action, who, reason, until };
+    return { kind: 'setOverride', service, id, action, actor, reason, until };
   }, done),
-  DeleteOverride: change(({ service, id, who, reason }) => {
-    return { kind: 'setOverride', service, id, action: 'lift', who, reason, until: 0 };
+  DeleteOverride: change(({ service, id, actor, reason }) => {
+    return { kind: 'setOverride', service, id, action: 'lift', actor, reason, until: 0 };
   }, done),
   Suspects: read(
     'suspects',
@@ -174,7 +174,7 @@ export const CATALOG: OperationsOf<
     }),
   ),
   DropSuspects: change(
-    ({ service, who, reason }) => ({ kind: 'dropSuspects', service, who, why: reason }),
+    ({ service, actor, reason }) => ({ kind: 'dropSuspects', service, actor, reason }),
     (delivery) => {
       const { nodes } = outcomeOf(delivery, 'removed');
       return { revision: delivery.revision, instances: nodes };
@@ -250,7 +250,7 @@ function placeFrom(token: string): Creation | undefined | RollcallError {
 }
 
 function setServiceBody(message: wire.SetServiceRequest): SetSettings | RollcallError {
-  const { service, version = ANY_VERSION, who, reason } = message;
+  const { service, version = ANY_VERSION, actor, reason } = message;
   const settings = settingsFrom(message.settings);
   const problem = settingsProblem(settings);
   if (problem !== undefined) {
@@ -258,7 +258,7 @@ function setServiceBody(message: wire.SetServiceRequest): SetSettings | Rollcall
     return new RollcallError(code, problem);
   }
   const data = encodeSettings(settings);
-  return { kind: 'setSettings', service, data, version, who, why: reason };
+  return { kind: 'setSettings', service, data, version, actor, reason };
 }
 
 function settingsFrom(message: wire.ServiceSettings | undefined): ServiceSettings {

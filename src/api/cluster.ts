@@ -34,25 +34,25 @@ export const CLUSTER: OperationsOf<wire.Services['Cluster'], OfMember> = {
     () => ({ type: 'namespaces' }),
     ({ namespaces }) => ({
       namespaces: namespaces.map(({ name, limits, ...counts }) => {
-        const limited = { nodesMax: limits.nodes, bytesMax: limits.bytes };
+        const limited = { maxNodes: limits.nodes, maxBytes: limits.bytes };
         return { name: name || DEFAULT_NAMESPACE, ...counts, ...limited };
       }),
     }),
   ),
   CreateNamespace: change(
-    ({ name, who, reason }) => ({ kind: 'createNamespace', name, who, why: reason }),
+    ({ name, actor, reason }) => ({ kind: 'createNamespace', name, actor, reason }),
     done,
   ),
-  RemoveNamespace: change(({ name, recursive, who, reason }) => {
-    return { kind: 'removeNamespace', name, recursive, who, why: reason };
+  RemoveNamespace: change(({ name, recursive, actor, reason }) => {
+    return { kind: 'removeNamespace', name, recursive, actor, reason };
   }, done),
 };
 
 /** As many as receivers take in one message, at least one: subjects and words are long if one likes. */
 function firstBytes(entries: readonly ShownAct[]): readonly ShownAct[] {
   let bytes = 0;
-  const end = entries.findIndex(({ subject, who, why }, i) => {
-    bytes += CHARACTER_BYTES * (subject.length + who.length + why.length);
+  const end = entries.findIndex(({ subject, actor, reason }, i) => {
+    bytes += CHARACTER_BYTES * (subject.length + actor.length + reason.length);
     return i > 0 && bytes > AUDIT_PAGE_BYTES;
   });
   return end < 0 ? entries : entries.slice(0, end);

@@ -39,13 +39,13 @@ export async function askOthers<Asked extends Name>(
   const answers = await Promise.all(
     members.map(async ({ status: { name: member } }) => {
       const asked = { member, method: name, request: encoded };
-      const question = codec('ForwardToMemberRequest').encode(asked);
+      const request = codec('ForwardToMemberRequest').encode(asked);
       const { identities } = party;
       try {
-        const passed = { question, ...asPassed(party) };
+        const passed = { request, ...asPassed(party) };
         const answer = await service.questions.ask(member, passed, { identities, timeoutMs });
-        const { response, problem } = codec('ForwardToMemberResponse').decode(answer);
-        if (problem !== undefined) throw errorFrom(problem);
+        const { response, error } = codec('ForwardToMemberResponse').decode(answer);
+        if (error !== undefined) throw errorFrom(error);
         return [method.responseDeserialize(Buffer.from(response!))];
       } catch {
         silent.push(member);
@@ -61,5 +61,5 @@ function asPassed({ identities, namespace = '' }: Party) {
   const isAddress = (identity: string): boolean => identity.startsWith('ip:');
   const address = identities.find(isAddress)?.slice('ip:'.length) ?? '';
   const proven = identities.filter((identity) => !isAddress(identity));
-  return { client: `[${address}]:0`, proven, namespace };
+  return { client: `[${address}]:0`, identities: proven, namespace };
 }

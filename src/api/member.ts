@@ -189,7 +189,7 @@ function statusFor(
 }
 
 function examinationMessage(found: MemberDiagnostics): Outgoing<wire.DiagnoseResponse> {
-  const { files, memory, load, disk, ways, ...texts } = found;
+  const { files, memory, load, disk, peerProbes, ...texts } = found;
   return {
     ...texts,
     openFiles: files.open,
@@ -206,8 +206,8 @@ function examinationMessage(found: MemberDiagnostics): Outgoing<wire.DiagnoseRes
     diskFreeBytes: disk.freeBytes,
     diskBytes: disk.totalBytes,
     writesMs: disk.writesMs,
-    writeError: disk.problem,
-    ways,
+    writeError: disk.error,
+    peerProbes,
   };
 }
 
@@ -240,9 +240,9 @@ function newest(events: readonly ClusterEvent[]): readonly ClusterEvent[] {
 function sizeOf(event: ClusterEvent): number {
   if (event.type === 'log') return EVENT_BYTES + CHARACTER_BYTES * event.text.length;
   if (event.type === 'leader') return EVENT_BYTES + CHARACTER_BYTES * event.leader.length;
-  const texts = [...event.names, ...event.shares.map(({ value }) => value)];
+  const texts = [...event.names, ...event.commonAttributes.map(({ value }) => value)];
   const characters = texts.reduce((sum, { length }) => sum + length, 0);
-  return EVENT_BYTES * (1 + event.shares.length) + CHARACTER_BYTES * characters;
+  return EVENT_BYTES * (1 + event.commonAttributes.length) + CHARACTER_BYTES * characters;
 }
 
 function eventMessage(
@@ -254,20 +254,29 @@ function eventMessage(
     const { level, event: name, text } = event;
     return { time, log: { level, event: name, text } };
   }
-  if (event.type !== 'leader') return { time, crowd: crowdMessage(event, nameOf) };
+  if (event.type !== 'leader') return { time, bulkChange: crowdMessage(event, nameOf) };
   const { term, leader, leaderlessMs } = event;
   return { time, leader: { term, leader, leaderlessMs } };
 }
 
 function crowdMessage(
-  { type: movement, shares, isPartial: partial, ...same }: BulkChangeEvent,
+  { type: movement, commonAttributes, isPartial: partial, ...same }: BulkChangeEvent,
   nameOf: (member: string) => string,
 ): Outgoing<wire.BulkChangeEvent> {
   const { until, revision, count, names, sample } = same;
-  const named = shares.map((share) => {
-    return share.trait === 'member' ? { ...share, value: nameOf(share.value) } : share;
+  const named = commonAttributes.map((share) => {
+    return share.name === 'member' ? { ...share, value: nameOf(share.value) } : share;
   });
-  return { movement, until, revision, count, names, sample, shares: named, partial };
+  return {
+    kind: movement,
+    until,
+    revision,
+    count,
+    names,
+    sample,
+    commonAttributes: named,
+    partial,
+  };
 }
 
 function changeMember(
@@ -275,7 +284,7 @@ function changeMember(
   { service }: MemberContext,
   { party, timeoutMs }: Questioner,
 ): Told<wire.ChangeMemberResponse> | Promise<Told<wire.ChangeMemberResponse>> {
-  const request = membershipRequest(message, service.access.sign(message.who, party.identities));
+  const request = membershipRequest(message, service.access.sign(message.actor, party.identities));
   if (request instanceof RollcallError) return request;
   return new Promise((resolve) => {
     service.changeMembers(request, timeoutMs, ({ code, text, revision }) => {
@@ -287,15 +296,15 @@ function changeMember(
 
 function membershipRequest(
   message: wire.ChangeMemberRequest,
-  who: string,
+  actor: string,
 ): MembershipRequest | RollcallError {
   const { action: wanted, name, dryRun, reason, voters, auto } = message;
-  if ([who, reason].some((text) => Buffer.byteLength(text) > TEXT_BYTES_MAX))
+  if ([actor, reason].some((text) => Buffer.byteLength(text) > TEXT_BYTES_MAX))
     return new RollcallError(
       'TOO_LARGE',
       `who and reason have at most ${TEXT_BYTES_MAX} bytes each`,
     );
-  const terms = { isDryRun: dryRun, by: { who, why: reason } };
+  const terms = { isDryRun: dryRun, by: { actor, reason } };
   if (wanted === 'voters') return { action: wanted, count: voters, ...terms };
   if (wanted === 'upgrade') return { action: wanted, isAuto: auto, ...terms };
   const action = MEMBER_ACTIONS.find((one) => one === wanted);

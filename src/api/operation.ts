@@ -120,7 +120,7 @@ export function read<Type extends Answer['type'], Message extends object, Respon
 /** How fresh an answer must be. Where a message does not say it, the answer is asked for to act on it. */
 interface Freshness {
   readonly consistency?: number;
-  readonly floor?: number;
+  readonly minRevision?: number;
 }
 
 function readRequest(
@@ -128,7 +128,7 @@ function readRequest(
   message: Freshness,
   { frame, place }: { readonly frame: Frame; readonly place: number },
 ): (ReadRequest & Asked) | RollcallError {
-  const { consistency: wanted = Consistency.CONSISTENCY_LINEARIZABLE, floor = 0 } = message;
+  const { consistency: wanted = Consistency.CONSISTENCY_LINEARIZABLE, minRevision = 0 } = message;
   const isSession = wanted === Consistency.CONSISTENCY_SESSION;
   if (!isSession && wanted !== Consistency.CONSISTENCY_LINEARIZABLE)
     return invalid(`unknown consistency ${wanted}`);
@@ -139,7 +139,7 @@ function readRequest(
     timeoutMs,
     query,
     consistency: isSession ? 'session' : 'linearizable',
-    floor: asRevision(Math.max(floor, place)),
+    minRevision: asRevision(Math.max(minRevision, place)),
     kept: message,
   };
 }

@@ -71,7 +71,7 @@ export function updateTo(spec: InstanceSpec, incarnation: Revision): UpdateInsta
 }
 
 export function deregisterBody(message: wire.DeregisterRequest): Deregister {
-  const { service, id, who, reason } = message;
+  const { service, id, actor, reason } = message;
   const incarnation = asRevision(message.incarnation);
-  return { kind: 'deregister', service, id, incarnation, who, why: reason };
+  return { kind: 'deregister', service, id, incarnation, actor, reason };
 }

@@ -44,8 +44,8 @@ export const SESSIONS: OperationsOf<wire.Services['Sessions'], 'Stream'> = {
     },
   ),
   Revoke: change(
-    ({ session, who, reason }) => {
-      return { kind: 'revokeSession', session: asSessionId(session), who, why: reason };
+    ({ session, actor, reason }) => {
+      return { kind: 'revokeSession', session: asSessionId(session), actor, reason };
     },
     (delivery) => {
       return { revision: delivery.revision, nodes: outcomeOf(delivery, 'removed').nodes };

@@ -173,7 +173,7 @@ export class Hold {
       show: (instance, revision) => {
         this.#failures = 0;
         this.#know(instance);
-        this.#show(instance, revision, RegistrationStatus.HELD);
+        this.#show(instance, revision, RegistrationStatus.REGISTERED);
       },
       replaced: (instance, revision) => {
         this.#show(instance, revision, RegistrationStatus.REPLACED);
@@ -185,9 +185,9 @@ export class Hold {
     });
   }
 
-  #show(instance: Instance, revision: Revision, hold: number): void {
+  #show(instance: Instance, revision: Revision, status: number): void {
     const state = stateNumber(instance.state);
-    this.#teller.tell({ instance: instanceMessage(instance), state, revision, hold });
+    this.#teller.tell({ instance: instanceMessage(instance), state, revision, status });
   }
 
   /** For its client, by the id that it got. */

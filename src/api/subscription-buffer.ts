@@ -155,7 +155,7 @@ export class RollFeed<Message> {
     const whole = this.#assembling.add(part);
     if (whole === undefined) return;
     this.#assembling = undefined;
-    this.#snapshot = { ...whole, marked: whole.marked || this.#needsSnapshot };
+    this.#snapshot = { ...whole, resync: whole.resync || this.#needsSnapshot };
     this.#needsSnapshot = false;
   }
 

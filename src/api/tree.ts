@@ -77,8 +77,8 @@ export const TREE: OperationsOf<wire.Services['Tree'], 'Watch'> = {
     ({ values }) => ({ values: values.map(pastValueMessage) }),
   ),
   PurgeHistory: change(
-    ({ path, value, who, reason }) => {
-      return { kind: 'forget', path, value: asRevision(value), who, why: reason };
+    ({ path, value, actor, reason }) => {
+      return { kind: 'forget', path, value: asRevision(value), actor, reason };
     },
     (delivery) => ({ revision: delivery.revision, values: outcomeOf(delivery, 'removed').nodes }),
   ),
@@ -87,13 +87,13 @@ export const TREE: OperationsOf<wire.Services['Tree'], 'Watch'> = {
     () => ({ type: 'quotas' }),
     ({ quotas }) => ({
       quotas: quotas.map(({ limits, ...usage }) => {
-        return { ...usage, nodesMax: limits.nodes, bytesMax: limits.bytes };
+        return { ...usage, maxNodes: limits.nodes, maxBytes: limits.bytes };
       }),
     }),
   ),
-  SetQuota: change(({ path, nodesMax, bytesMax, who, reason }) => {
-    const limits = { nodes: nodesMax, bytes: bytesMax };
-    return { kind: 'setQuota', path, limits, who, why: reason };
+  SetQuota: change(({ path, maxNodes, maxBytes, actor, reason }) => {
+    const limits = { nodes: maxNodes, bytes: maxBytes };
+    return { kind: 'setQuota', path, limits, actor, reason };
   }, done),
 };
 
@@ -113,15 +113,15 @@ function setBody(message: wire.SetRequest): SetData {
 /** Only a transaction says who deletes one node. */
 function signedDelete(message: wire.DeleteRequest): CommandBody | RollcallError {
   const body = deleteBody(message);
-  const by = { who: message.who, why: message.reason };
-  const isSigned = message.who !== '' || message.reason !== '';
+  const by = { actor: message.actor, reason: message.reason };
+  const isSigned = message.actor !== '' || message.reason !== '';
   if (!isSigned || body instanceof RollcallError || body.kind !== 'delete') return body;
   return { kind: 'transact', guards: [], operations: [body], by };
 }
 
 function deleteBody(message: wire.DeleteRequest): Delete | DeleteTree | RollcallError {
   const { path, version, recursive } = message;
-  const by = { who: message.who, why: message.reason };
+  const by = { actor: message.actor, reason: message.reason };
   if (!recursive) return { kind: 'delete', path, version: version ?? ANY_VERSION };
   if (version !== undefined) return invalid('version cannot be combined with recursive');
   return { kind: 'deleteTree', path, by };
@@ -138,7 +138,7 @@ function transactBody(message: wire.TransactRequest): Transact | RollcallError {
     if (operation instanceof RollcallError) return operation;
     operations.push(operation);
   }
-  const by = { who: message.who, why: message.reason };
+  const by = { actor: message.actor, reason: message.reason };
   return { kind: 'transact', guards: message.guards.map(guard), operations, by };
 }
 
@@ -153,8 +153,8 @@ function operationBody(message: wire.Operation): TransactOperation | RollcallErr
       if (body instanceof RollcallError || body.kind === 'delete') return body;
       return invalid('recursive cannot be used in a transaction');
     }
-    case 'raise': {
-      const { path, version, createCount } = message.raise!;
+    case 'advanceCounters': {
+      const { path, version, createCount } = message.advanceCounters!;
       return { kind: 'raise', path, version, createCount };
     }
     default:
@@ -211,10 +211,10 @@ function resultMessage(result: TransactResult, revision: Revision): Outgoing<wir
   }
 }
 
-function pastValueMessage({ why, end, ...value }: NodeVersion): Outgoing<wire.NodeVersion> {
-  if (end === undefined) return { ...value, reason: why };
-  const { isDeleted, why: reason, ...rest } = end;
-  return { ...value, reason: why, end: { ...rest, reason, deleted: isDeleted } };
+function pastValueMessage({ end, ...value }: NodeVersion): Outgoing<wire.NodeVersion> {
+  if (end === undefined) return value;
+  const { isDeleted, ...rest } = end;
+  return { ...value, end: { ...rest, deleted: isDeleted } };
 }
 
 function noNode(): RollcallError {

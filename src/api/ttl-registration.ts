@@ -340,7 +340,7 @@ async function readRegistration(talk: Conversation, { service, id }: Target) {
 }
 
 function read(talk: Conversation, query: Query) {
-  return talk.ask({ type: 'read', query, consistency: 'linearizable', floor: asRevision(0) });
+  return talk.ask({ type: 'read', query, consistency: 'linearizable', minRevision: asRevision(0) });
 }
 
 /** When it was registered is its own business. */

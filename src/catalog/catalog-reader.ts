@@ -16,7 +16,7 @@ export interface RollSet {
   /** Of its own last change: whoever names it waits for the next one. At least 1. */
   readonly changed: number;
   /** Whose revisions those are. */
-  readonly history: string;
+  readonly clusterEpoch: string;
   /**
    * What has happened after that revision, in order. Undefined: it is of another history, or too long ago, and the set itself
    * says it.
@@ -33,7 +33,7 @@ export interface RollWhole {
   readonly revision: number;
   /** Of the last change of any instance, or of the settings of a service. At least 1. */
   readonly changed: number;
-  readonly history: string;
+  readonly clusterEpoch: string;
 }
 
 export interface RollWait {

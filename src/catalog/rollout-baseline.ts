@@ -26,7 +26,7 @@ export const PROVEN_DEVIANCE = 4.5 ** 2;
 const NO_RESULTS: CallSummary = { requests: 0, failures: 0, clientErrors: 0, medianMs: 0 };
 
 interface OldReport {
-  readonly who: number;
+  readonly identityHash: number;
   readonly old: Fared;
 }
 
@@ -65,10 +65,13 @@ export function updateBaseline(
 ): Baseline {
   const olds = reports.map(({ old }) => summarize(old));
   const shared = accumulate(sharedResults(olds, usual), usual.shared);
-  const latest = new Map(usual.byIdentity.map((own) => [own.who, own]));
-  for (const [i, { who }] of reports.entries()) {
-    const earlier = latest.get(who) ?? NO_RESULTS;
-    latest.set(who, { ...accumulate(preferCurrent(olds[i]!, earlier), earlier), who });
+  const latest = new Map(usual.byIdentity.map((own) => [own.identityHash, own]));
+  for (const [i, { identityHash }] of reports.entries()) {
+    const earlier = latest.get(identityHash) ?? NO_RESULTS;
+    latest.set(identityHash, {
+      ...accumulate(preferCurrent(olds[i]!, earlier), earlier),
+      identityHash,
+    });
   }
   const distance = (own: CallSummary): number =>
     Number(failsMore(own, shared)) +
@@ -216,7 +219,7 @@ export function encodeBaseline({ identities, shared, byIdentity }: Baseline): st
     [requests, failures, clientErrors, Math.round(medianMs * 1_000)]
       .map((value) => Math.min(value, FIELD_NUMBER_MAX))
       .join('/');
-  const entries = byIdentity.map((own) => `${own.who}:${encode(own)}`);
+  const entries = byIdentity.map((own) => `${own.identityHash}:${encode(own)}`);
   return [identities, encode(shared), ...entries].join(' ');
 }
 
@@ -232,7 +235,7 @@ export function decodeBaseline(text: string): Baseline {
   const [identities, shared, ...entries] = text.split(' ');
   const byIdentity = entries.map((entry) => {
     const [who, summary] = entry.split(':');
-    return { who: Number(who), ...decode(summary!) };
+    return { identityHash: Number(who), ...decode(summary!) };
   });
   return { shared: decode(shared!), byIdentity, identities: Number(identities) };
 }

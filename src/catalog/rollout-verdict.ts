@@ -61,11 +61,14 @@ export interface Evaluation {
   readonly responses: number;
 }
 
-type Terms = Pick<Rollout, 'usual' | 'limits' | 'everyMs'>;
+type Terms = Pick<Rollout, 'baseline' | 'limits' | 'everyMs'>;
 
 /** Evaluates the reports of a step that has been in force for `forMs`. */
 export function judge(reports: readonly SplitReport[], terms: Terms, forMs: number): Evaluation {
-  const identities = Math.max(reports.length, forMs < ALL_REPORTED_MS ? terms.usual.identities : 0);
+  const identities = Math.max(
+    reports.length,
+    forMs < ALL_REPORTED_MS ? terms.baseline.identities : 0,
+  );
   const isMany = identities >= MANY_IDENTITIES;
   const isWarm = forMs >= Math.min(Math.max(terms.everyMs, WARM_UP_MS_MIN), WARM_UP_MS_MAX);
   const samples = samplesOf(reports, terms, isMany);
@@ -123,13 +126,15 @@ interface Sample {
 }
 
 function samplesOf(reports: readonly SplitReport[], terms: Terms, isMany: boolean): Sample[] {
-  const { usual, limits } = terms;
+  const { baseline, limits } = terms;
   const olds = reports.map(({ old }) => summarize(old));
-  const shared = sharedResults(olds, usual);
-  const earlier = reports.map(({ who }) => usual.byIdentity.find((own) => own.who === who));
+  const shared = sharedResults(olds, baseline);
+  const earlier = reports.map(({ identityHash }) =>
+    baseline.byIdentity.find((own) => own.identityHash === identityHash),
+  );
   const references = olds.map((old, i) => referenceFor(old, earlier[i], shared));
   const sharing = references.filter(({ counts }) => counts === shared).length;
-  const moved = olds.map((old, i) => movedClientErrors(old, earlier[i] ?? usual.shared));
+  const moved = olds.map((old, i) => movedClientErrors(old, earlier[i] ?? baseline.shared));
   return reports.map((report, i) => {
     const reference = references[i]!;
     const { counts } = reference;

@@ -32,14 +32,14 @@ export function rolloutOf(settings: Pick<ServiceSettings, 'fields'>): Rollout | 
     steps: field('steps').split(',').map(Number),
     everyMs: Number(field('everyMs')),
     since: Number(field('since')),
-    usual: decodeBaseline(field('baseline')),
+    baseline: decodeBaseline(field('baseline')),
     limits: {
       latencyRatio: limit('latencyRatio'),
       latencyIncreaseMs: Number(field('latencyIncreaseMs')),
       clientErrorPoints: limit('clientErrorPoints'),
     },
     requiresVerify: field('verify') === ON,
-    why: field('reason'),
+    reason: field('reason'),
   };
 }
 
@@ -53,12 +53,12 @@ export function rolloutFields(rollout: Rollout): Record<string, string> {
     'rollout.steps': rollout.steps.join(','),
     'rollout.everyMs': String(rollout.everyMs),
     'rollout.since': String(rollout.since),
-    'rollout.baseline': encodeBaseline(rollout.usual),
+    'rollout.baseline': encodeBaseline(rollout.baseline),
     'rollout.latencyRatio': String(limits.latencyRatio),
     'rollout.latencyIncreaseMs': String(limits.latencyIncreaseMs),
     'rollout.clientErrorPoints': String(limits.clientErrorPoints),
     'rollout.verify': rollout.requiresVerify ? ON : OFF,
-    'rollout.reason': rollout.why,
+    'rollout.reason': rollout.reason,
   };
 }
 
@@ -66,8 +66,14 @@ export function isOver({ state }: Rollout): boolean {
   return state === 'done' || state === 'returned';
 }
 
-export function returned(rollout: Rollout, why: string, now: number): Rollout {
-  return { ...rollout, split: { ...rollout.split, weight: 0 }, state: 'returned', since: now, why };
+export function returned(rollout: Rollout, reason: string, now: number): Rollout {
+  return {
+    ...rollout,
+    split: { ...rollout.split, weight: 0 },
+    state: 'returned',
+    since: now,
+    reason,
+  };
 }
 
 /** The result of the `--verify` command for one step. */
@@ -99,8 +105,8 @@ export function nextOf(rollout: Rollout, seen: Seen): Rollout | undefined {
   if (requiresVerify && verification !== 'passed') return undefined;
   const weight = steps.find((step) => step > split.weight);
   if (weight === undefined) return { ...rollout, state: 'done', since: now };
-  const usual = updateBaseline(rollout.usual, reports, evaluation.identities);
-  return { ...rollout, split: { ...split, weight }, since: now, usual };
+  const baseline = updateBaseline(rollout.baseline, reports, evaluation.identities);
+  return { ...rollout, split: { ...split, weight }, since: now, baseline };
 }
 
 function reportsAllow({ requiresVerify }: Rollout, { verdict, identities }: Evaluation): boolean {
@@ -162,15 +168,15 @@ function describeWorse(worse: readonly Metric[]): string {
 }
 
 function describeRollback(
-  { usual }: Rollout,
+  { baseline }: Rollout,
   { worse }: Evaluation,
   reports: readonly SplitReport[],
 ): string {
   const totals = totalsOf(reports);
   const old =
-    totals.old.requests >= Math.min(ANSWERS_MIN, usual.shared.requests)
+    totals.old.requests >= Math.min(ANSWERS_MIN, baseline.shared.requests)
       ? `old version: ${describeResults(totals.old)}`
-      : `old version before this step: ${describeResults(usual.shared)}`;
+      : `old version before this step: ${describeResults(baseline.shared)}`;
   return `it ${describeWorse(worse)}: ${describeResults(totals.new)}; ${old}`;
 }
 

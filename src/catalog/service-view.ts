@@ -17,7 +17,7 @@ import { instancesOf, passes } from './filter.js';
 /** The whole at one revision; `history`: whose that is. */
 export interface Whole {
   readonly revision: number;
-  readonly history?: string | undefined;
+  readonly clusterEpoch?: string | undefined;
 }
 
 interface Read extends Whole {
@@ -52,7 +52,7 @@ export class RollView {
     return this.#revision;
   }
 
-  get history(): string {
+  get clusterEpoch(): string {
     return this.#history;
   }
 
@@ -66,15 +66,15 @@ export class RollView {
    * watch of the same history may yet have to tell.
    */
   replace(whole: Whole & { readonly nodes: readonly TreeNode[] }): RollChange[] {
-    const { revision, history = '' } = whole;
-    if (history === this.#history && revision < this.#revision) return [];
-    return this.replaceWith({ instances: instancesOf(whole.nodes), revision, history });
+    const { revision, clusterEpoch = '' } = whole;
+    if (clusterEpoch === this.#history && revision < this.#revision) return [];
+    return this.replaceWith({ instances: instancesOf(whole.nodes), revision, clusterEpoch });
   }
 
   replaceWith(whole: Read): RollChange[] {
-    const { instances, revision, history = '' } = whole;
+    const { instances, revision, clusterEpoch = '' } = whole;
     const before = this.#list;
-    this.#history = history;
+    this.#history = clusterEpoch;
     const passing = instances.filter((instance) => passes(instance, this.#filter));
     this.#list = new RollList(passing.map((instance) => this.#owned(instance)));
     this.#revision = revision;

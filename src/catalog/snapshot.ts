@@ -6,7 +6,7 @@ import { parentPath } from '../model/path.js';
 
 interface Marks {
   readonly revision: Revision;
-  readonly marked: boolean;
+  readonly resync: boolean;
   /** Marked because the subscriber came from another history. */
   readonly isForeign: boolean;
 }
@@ -45,7 +45,7 @@ export class RollSnapshot {
   }
 
   /** The whole, when this was the last part. */
-  add({ nodes, complete, revision, marked, isForeign }: SnapshotPart): ServiceSnapshot | undefined {
+  add({ nodes, complete, revision, resync, isForeign }: SnapshotPart): ServiceSnapshot | undefined {
     for (const node of nodes) this.#nodes.set(node.path, node);
     if (!complete) return undefined;
     const instances: TreeNode[] = [];
@@ -63,7 +63,7 @@ export class RollSnapshot {
     }
     instances.sort(nodesByCreation);
     const service = this.#nodes.get(this.#path);
-    return { instances, service, services, childrenRevision, revision, marked, isForeign };
+    return { instances, service, services, childrenRevision, revision, resync, isForeign };
   }
 
   merge({ events }: EventBatch): void {

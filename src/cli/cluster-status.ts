@@ -105,7 +105,7 @@ function reachOf(error: unknown): Reach {
 interface Answers<Answer> {
   readonly answers: readonly Answer[];
   /** Names of those that gave none, each with the reason. */
-  readonly silent: readonly string[];
+  readonly unreachableMembers: readonly string[];
 }
 
 /**
@@ -128,12 +128,18 @@ export async function askEach<Answer extends object>(
   const answers = all.flatMap((one) => ('answer' in one ? [one.answer] : []));
   const refusals = all.flatMap((one) => ('error' in one ? [one] : []));
   if (answers.length === 0 && refusals[0] !== undefined) throw refusals[0].error;
-  return { answers, silent: refusals.map(({ name, error }) => `${name} (${error.message})`) };
+  return {
+    answers,
+    unreachableMembers: refusals.map(({ name, error }) => `${name} (${error.message})`),
+  };
 }
 
 /** What is shown may lack something: whoever reads it must know. */
-export function noteSilent({ silent }: Pick<Answers<unknown>, 'silent'>): void {
-  if (silent.length > 0) note(`incomplete, since these members told nothing: ${silent.join(', ')}`);
+export function noteSilent({
+  unreachableMembers,
+}: Pick<Answers<unknown>, 'unreachableMembers'>): void {
+  if (unreachableMembers.length > 0)
+    note(`incomplete, since these members told nothing: ${unreachableMembers.join(', ')}`);
 }
 
 /** The answer comes from a member's own memory. */
@@ -190,14 +196,17 @@ function noQuorum(
 /** `since`: milliseconds since 1970. */
 export async function readPast(client: api.Client, since: number) {
   const { diagnosis } = client.admin;
-  const [{ answers: members, silent }, acts] = await Promise.all([
+  const [{ answers: members, unreachableMembers }, acts] = await Promise.all([
     askEach(client, (options) => diagnosis.events({ ...options, since })),
     actsSince(client, since),
   ]);
   // What this member knows will do: there may be no quorum.
   const readRoll = async (service: string) =>
     (await client.instances(service, { consistency: 'session' })).instances;
-  return { events: await tellStayed(readRoll, mergePast({ members, acts, since })), silent };
+  return {
+    events: await tellStayed(readRoll, mergePast({ members, acts, since })),
+    unreachableMembers,
+  };
 }
 
 /** From what the member in use has, which it also tells while there is no quorum. */

@@ -15,14 +15,14 @@ const WHAT_WIDTH = 24;
 export const STALE = 'no leader confirmed this lately: it may be out of date';
 
 interface Shown {
-  readonly marked: boolean;
-  readonly history?: string | undefined;
+  readonly resync: boolean;
+  readonly clusterEpoch?: string | undefined;
 }
 
 /** Why a list is shown again; `before`: whose revisions the last one had. */
-export function gapOf({ marked, history }: Shown, before: string | undefined): string {
-  if (!marked) return '';
-  return before === undefined || before === history ? ', after a gap' : ', of another cluster';
+export function gapOf({ resync, clusterEpoch }: Shown, before: string | undefined): string {
+  if (!resync) return '';
+  return before === undefined || before === clusterEpoch ? ', after a gap' : ', of another cluster';
 }
 
 export class RollDescriber {
@@ -30,7 +30,7 @@ export class RollDescriber {
   private readonly service: string;
   private whoWidth = WHO_WIDTH;
   private isStale = false;
-  private history: string | undefined;
+  private clusterEpoch: string | undefined;
 
   constructor(service: string) {
     this.service = service;
@@ -56,8 +56,8 @@ export class RollDescriber {
   private snapshot(event: InstanceEvent & { readonly type: 'snapshot' }, time: string): string[] {
     this.known.clear();
     const count = event.instances.length;
-    const gap = gapOf(event, this.history);
-    this.history = event.history;
+    const gap = gapOf(event, this.clusterEpoch);
+    this.clusterEpoch = event.clusterEpoch;
     const what = `${count} ${count === 1 ? 'instance' : 'instances'}${gap}`;
     const head = this.line([time, 'roll', this.service, what], event.revision);
     const lines = event.instances.map((instance) => {

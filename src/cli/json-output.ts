@@ -46,14 +46,14 @@ export function watchLine(event: api.InstanceEvent): object | undefined {
   switch (event.type) {
     case 'snapshot': {
       const instances = event.instances.map(instanceRow);
-      const whose = event.history ? { history: event.history } : {};
+      const whose = event.clusterEpoch ? { clusterEpoch: event.clusterEpoch } : {};
       const line = { type: event.type, time, revision, instances, ...whose };
-      return event.marked ? { ...line, marked: true } : line;
+      return event.resync ? { ...line, resync: true } : line;
     }
     case 'join':
     case 'change':
     case 'leave': {
-      if (event.marked) return undefined;
+      if (event.resync) return undefined;
       const line = { type: event.type, time, revision, instance: instanceRow(event.instance) };
       return event.type === 'leave' ? { ...line, reason: event.reason } : line;
     }
@@ -83,9 +83,9 @@ export function sessionRow(session: api.SessionSummary): object {
 }
 
 export function overrideRow(override: api.OverrideView): object {
-  const { service, id, action, who, reason, until, revision } = override;
+  const { service, id, action, actor, reason, until, revision } = override;
   const untilTime = until === 0 ? null : isoTime(until);
-  return { service, id, action, who, reason, untilTime, revision };
+  return { service, id, action, who: actor, reason, untilTime, revision };
 }
 
 /** What the cluster answers, with its time as people read it. */
@@ -133,7 +133,7 @@ function detailsOf(event: PastEvent): object {
     const { leader, term, leaderlessMs, members } = event;
     return { leader: leader || null, term, leaderlessMs, members };
   }
-  const { until, isPartial, revision, count, names, sample, shares, stayed } = event;
-  const crowd = { revision, count, names, partial: isPartial, sample, shares, stayed };
+  const { until, isPartial, revision, count, names, sample, commonAttributes, stayed } = event;
+  const crowd = { revision, count, names, partial: isPartial, sample, commonAttributes, stayed };
   return { until: isoTime(until), ...crowd };
 }

@@ -225,11 +225,11 @@ export class RollcallClient extends TreeCalls implements api.Client {
   async deregister(
     service: string,
     id: string,
-    options: api.CallOptions & api.By & { readonly incarnation?: number | undefined } = {},
+    options: api.CallOptions & api.AuditInfo & { readonly incarnation?: number | undefined } = {},
   ): Promise<api.DeleteResult> {
     checkOptions('deregister', options);
-    const { incarnation = 0, who = '', reason = '' } = options;
-    const plan = planDeregister({ service, id, incarnation, who, reason, inSession: false });
+    const { incarnation = 0, actor = '', reason = '' } = options;
+    const plan = planDeregister({ service, id, incarnation, actor, reason, inSession: false });
     return this.#own.connection.call(plan, options);
   }
 
@@ -260,8 +260,11 @@ export class RollcallClient extends TreeCalls implements api.Client {
     return readCalls(this.#questions, service, options);
   }
 
-  roll(service: string, options: api.WatchInstancesOptions = {}): AsyncIterable<api.InstanceEvent> {
-    checkFollowed('roll', service, options);
+  watchInstances(
+    service: string,
+    options: api.WatchInstancesOptions = {},
+  ): AsyncIterable<api.InstanceEvent> {
+    checkFollowed('watchInstances', service, options);
     const watch = (path: string, signal: AbortSignal): TreeWatch =>
       this.#watch(path, { scope: 'children', signal, filter: options.filter });
     return followRoll({ time: this.#own.time, watch }, service, options);
@@ -314,7 +317,7 @@ export class RollcallClient extends TreeCalls implements api.Client {
       state: this.state,
       endpoints: this.#own.links.describe(),
       revision: this.#own.links.cluster.revision,
-      history: this.#own.links.cluster.history,
+      clusterEpoch: this.#own.links.cluster.history,
       sessions: described.map(({ session }) => session).filter((each) => each !== undefined),
       registrations: [...this.#registrations.all].map((registration) => registration.describe()),
       discoveries: [...this.#discoveries].map((discovery) => discovery.describe()),

@@ -30,7 +30,7 @@ export interface ValueHost {
 
 const READY_MS_DEFAULT = 10_000;
 const UTF8 = new TextDecoder();
-const NOTHING = { value: undefined, revision: 0, problem: undefined };
+const NOTHING = { value: undefined, revision: 0, error: undefined };
 
 export class NodeValue<T> implements api.Value<T> {
   readonly path: string;
@@ -89,8 +89,8 @@ export class NodeValue<T> implements api.Value<T> {
     return this.#snapshots.value.revision;
   }
 
-  get problem(): RollcallError | undefined {
-    return this.#snapshots.value.problem;
+  get error(): RollcallError | undefined {
+    return this.#snapshots.value.error;
   }
 
   get state(): api.DiscoveryState {
@@ -109,13 +109,13 @@ export class NodeValue<T> implements api.Value<T> {
     checkTimeout(timeoutMs);
     checkSignal(signal);
     const limits = { time: this.#host.time, timeoutMs, signal };
-    const isKnown = ({ state, problem }: api.ValueSnapshot<T>): boolean =>
-      state !== 'PENDING' || problem !== undefined;
+    const isKnown = ({ state, error }: api.ValueSnapshot<T>): boolean =>
+      state !== 'PENDING' || error !== undefined;
     const found = await underLimit(limits, (limit) => this.#snapshots.until(isKnown, limit));
     if (signal?.aborted === true) throw aborted(signal);
     if (found === undefined) throw this.#host.late(`${this.path}: not read within ${timeoutMs} ms`);
     if (found.state === 'CLOSED') throw this.#failure ?? closed();
-    if (found.value === undefined && found.problem !== undefined) throw found.problem;
+    if (found.value === undefined && found.error !== undefined) throw found.error;
     return this;
   }
 
@@ -158,7 +158,7 @@ export class NodeValue<T> implements api.Value<T> {
     if (event.type !== 'stale') this.#lockedOut.over();
     switch (event.type) {
       case 'snapshot':
-        if (event.history !== this.#history) this.#startOver(event.history);
+        if (event.clusterEpoch !== this.#history) this.#startOver(event.clusterEpoch);
         this.#onSnapshot(event.nodes.find(({ path }) => path === this.path));
         return;
       case 'change': {
@@ -214,12 +214,12 @@ export class NodeValue<T> implements api.Value<T> {
 
   #parsed(data: Uint8Array, revision: number): Omit<api.ValueSnapshot<T>, 'state'> {
     try {
-      return { value: this.#parse(UTF8.decode(data)), revision, problem: undefined };
+      return { value: this.#parse(UTF8.decode(data)), revision, error: undefined };
     } catch (cause) {
       const text = `${this.path}: its data cannot be parsed: ${(cause as Error)?.message ?? cause}`;
-      const problem = new RollcallError('INVALID_ARGUMENT', text, { cause });
-      this.#host.log.warn({ path: this.path, error: problem }, 'keeping the previous value');
-      return { ...this.#told, problem };
+      const error = new RollcallError('INVALID_ARGUMENT', text, { cause });
+      this.#host.log.warn({ path: this.path, error }, 'keeping the previous value');
+      return { ...this.#told, error };
     }
   }
 
@@ -231,9 +231,9 @@ export class NodeValue<T> implements api.Value<T> {
 
   #show(): void {
     const state = this.#judge();
-    const { value, revision, problem, state: before } = this.#snapshots.value;
-    const told = { ...this.#told, problem: this.#lockedOut.problem ?? this.#told.problem };
-    const isSame = Object.is(value, told.value) && problem === told.problem;
+    const { value, revision, error, state: before } = this.#snapshots.value;
+    const told = { ...this.#told, error: this.#lockedOut.problem ?? this.#told.error };
+    const isSame = Object.is(value, told.value) && error === told.error;
     if (!isSame || revision !== told.revision || state !== before)
       this.#snapshots.set({ ...told, state });
     if (this.#isCurrent) this.#currentAtMs = this.#host.time.nowMs();

@@ -43,13 +43,13 @@ function mostTelling(identities: readonly string[]): string {
   return brought.find((identity) => !identity.startsWith('ip:')) ?? brought[0] ?? '';
 }
 
-function named({ who, why }: Author, shown: string): KnownAuthor {
-  const signed = shown === '' ? who : signature(who, [withoutDigest(shown)]);
+function named({ actor, reason }: Author, shown: string): KnownAuthor {
+  const signed = shown === '' ? actor : signature(actor, [withoutDigest(shown)]);
   const author = {
-    who: (who === '' ? signed.replace(/^as /, '') : signed)
+    actor: (actor === '' ? signed.replace(/^as /, '') : signed)
       .slice(0, AUTHOR_CHARACTERS_MAX)
       .toWellFormed(),
-    why,
+    reason,
   };
   return { ...author, bytes: encodedAuthor(author) };
 }
@@ -64,27 +64,27 @@ function withoutDigest(identity: string): string {
 export function encodedAuthor(author: Author | undefined): Uint8Array {
   if (author === undefined) return NO_AUTHOR;
   const writer = new ByteWriter(32);
-  writer.text(author.who);
-  writer.rawText(author.why);
+  writer.text(author.actor);
+  writer.rawText(author.reason);
   return writer.finish();
 }
 
 /** Whoever says of himself who acts and why, at the end of a command; nothing where he does not. */
 export function writeBy(by: Author | undefined, writer: ByteWriter): void {
   if (by === undefined || isNobody(by)) return;
-  writer.text(by.who);
-  writer.text(by.why);
+  writer.text(by.actor);
+  writer.text(by.reason);
 }
 
 /** Throws `DecodeError`. */
 export function readBy(reader: ByteReader): Author | undefined {
   if (reader.remaining === 0) return undefined;
-  const by = { who: reader.text(TEXT_BYTES_MAX), why: reader.text(TEXT_BYTES_MAX) };
+  const by = { actor: reader.text(TEXT_BYTES_MAX), reason: reader.text(TEXT_BYTES_MAX) };
   return isNobody(by) ? reader.fail('nobody has a name') : by;
 }
 
-function isNobody({ who, why }: Author): boolean {
-  return who === '' && why === '';
+function isNobody({ actor, reason }: Author): boolean {
+  return actor === '' && reason === '';
 }
 
 /** Throws `DecodeError`. */
@@ -92,10 +92,10 @@ export function readAuthor(reader: ByteReader): Author | undefined {
   const length = reader.varint();
   if (length === 0) return undefined;
   const end = reader.offset + length;
-  const who = reader.text(WHO_BYTES_MAX);
+  const actor = reader.text(WHO_BYTES_MAX);
   const rest = end - reader.offset;
   if (rest < 0 || rest > TEXT_BYTES_MAX) reader.fail('author of another length');
-  return { who, why: reader.rawText(rest) };
+  return { actor, reason: reader.rawText(rest) };
 }
 
 /** The last that was found to be one: rows that follow each other were mostly written by the same. */

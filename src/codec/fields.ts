@@ -77,7 +77,7 @@ export const BY: Field<Author | undefined> = {
 
 export function byProblem(by: Author | undefined): string | undefined {
   if (by === undefined) return undefined;
-  return textProblem('who', by.who) ?? textProblem('reason', by.why);
+  return textProblem('actor', by.actor) ?? textProblem('reason', by.reason);
 }
 
 /** Of a service or an instance. */

@@ -33,8 +33,8 @@ const ACT = maybe(
   layout<MembershipAct>({
     action: oneOf(...MEMBERSHIP_AUDIT_ACTIONS),
     subject: TEXT,
-    who: text(),
-    why: text(),
+    actor: text(),
+    reason: text(),
   }),
 );
 

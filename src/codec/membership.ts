@@ -19,7 +19,7 @@ const CHARACTER_BYTES = 4;
 /** An act with who asked for it; the act follows. */
 const BY = 253;
 const SAID = text(PEER_TEXT_BYTES_MAX);
-const OPERATOR = layout<Operator>({ who: TEXT, why: TEXT });
+const OPERATOR = layout<Operator>({ actor: TEXT, reason: TEXT });
 const MEMBER = layout<ConfiguredMember>({ id: SAID, name: SAID, peerAddress: SAID });
 
 type Act = Extract<MembershipRequest, { readonly action: MemberAction }>;

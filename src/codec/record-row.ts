@@ -89,7 +89,7 @@ const ANY_TEXT = text(Number.MAX_SAFE_INTEGER);
 
 export const OVERRIDE = layout<Override>({
   action: oneOf('drain', 'deregister'),
-  who: TEXT,
+  actor: TEXT,
   reason: TEXT,
   until: COUNT,
   revision: COUNT,
@@ -145,8 +145,8 @@ const ROWS: {
         },
         read: (reader) => (reader.bool() ? readMemberId(reader) : ''),
       },
-      who: ANY_TEXT,
-      why: TEXT,
+      actor: ANY_TEXT,
+      actorReason: TEXT,
     }),
   ],
   audit: [
@@ -155,8 +155,8 @@ const ROWS: {
       time: COUNT,
       action: oneOf(...AUDIT_ACTIONS),
       subject: ANY_TEXT,
-      who: text(AUDIT_WHO_BYTES_MAX),
-      why: TEXT,
+      actor: text(AUDIT_WHO_BYTES_MAX),
+      reason: TEXT,
     }),
   ],
   rule: [

@@ -3,15 +3,15 @@
  * started in the middle of it has seen only the rest. And the past in words. Pure.
  */
 import type {
+  AttributeName,
   AuditView,
   BulkChangeEvent,
   ClusterEvent,
+  CommonAttribute,
   Instance,
   LeaderEvent,
   LogLineEvent,
   MemberEvents,
-  Share,
-  Trait,
 } from '../client/index.js';
 import { unreachable } from '../lib/assert.js';
 import { describeSession } from './names.js';
@@ -41,7 +41,7 @@ export interface SaidEvent extends LogLineEvent {
 
 /** With how many others who have the same in common stayed, where that is known. */
 export interface ToldCrowd extends BulkChangeEvent {
-  readonly stayed?: readonly Share[];
+  readonly stayed?: readonly CommonAttribute[];
 }
 
 /** `members`: who missed a leader, when the leader itself noticed nothing. */
@@ -238,8 +238,8 @@ export function describeSpan(ms: number): string {
 }
 
 function describeAct({ act }: ActEvent): string {
-  const by = act.who === '' ? 'by the members themselves' : `by ${act.who}`;
-  const why = act.why === '' ? '' : `"${act.why}"`;
+  const by = act.actor === '' ? 'by the members themselves' : `by ${act.actor}`;
+  const why = act.reason === '' ? '' : `"${act.reason}"`;
   return [subjectOf(act), by, why].filter((part) => part !== '').join(' ');
 }
 
@@ -266,12 +266,18 @@ function describeCrowd(crowd: ToldCrowd): string {
 }
 
 /** "all of zone b; version 4 (100 others stayed); expired; web 120, api 80". */
-export function describeCommon({ shares, stayed, sample, count: all }: ToldCrowd): string {
-  const of = (trait: Trait): readonly Share[] => shares.filter((share) => share.trait === trait);
+export function describeCommon({
+  commonAttributes,
+  stayed,
+  sample,
+  count: all,
+}: ToldCrowd): string {
+  const of = (trait: AttributeName): readonly CommonAttribute[] =>
+    commonAttributes.filter((share) => share.name === trait);
   const shared = (['zone', 'host', 'version', 'member'] as const).flatMap((trait) => {
     const [most] = of(trait);
     if (most === undefined || most.count * 100 < sample * COMMON_PERCENT) return [];
-    const others = stayed?.find((one) => one.trait === trait && one.value === most.value)?.count;
+    const others = stayed?.find((one) => one.name === trait && one.value === most.value)?.count;
     const parts = [
       ...(most.count === sample ? [] : [`${most.count} of ${sample}`]),
       ...(others ? [`${count(others, 'other')} stayed`] : []),
@@ -288,7 +294,7 @@ export function describeCommon({ shares, stayed, sample, count: all }: ToldCrowd
 }
 
 /** The largest with their numbers, unless there is only one. */
-function listed(shares: readonly Share[], sample: number): string {
+function listed(shares: readonly CommonAttribute[], sample: number): string {
   if (shares.length === 1 && shares[0]!.count === sample) return shares[0]!.value;
   const rest = sample - shares.reduce((sum, share) => sum + share.count, 0);
   const parts = shares.map((share) => `${share.value} ${share.count}`);
@@ -338,17 +344,20 @@ function isLoss(event: PastEvent): event is BulkChangeEvent {
 }
 
 /** Undefined: there were more than are named, so nobody can say who stayed. */
-function servicesOf({ shares, sample }: BulkChangeEvent): string[] | undefined {
-  const services = shares.filter(({ trait }) => trait === 'service');
+function servicesOf({ commonAttributes, sample }: BulkChangeEvent): string[] | undefined {
+  const services = commonAttributes.filter(({ name }) => name === 'service');
   const named = services.reduce((sum, { count }) => sum + count, 0);
   return named === sample ? services.map(({ value }) => value) : undefined;
 }
 
-function stayedOf({ shares, revision }: BulkChangeEvent, instances: readonly Instance[]): Share[] {
+function stayedOf(
+  { commonAttributes, revision }: BulkChangeEvent,
+  instances: readonly Instance[],
+): CommonAttribute[] {
   const before = instances.filter((one) => one.createRevision < revision && !one.suspect);
-  return shares.flatMap(({ trait, value }) => {
-    if (!(trait in SHOWN)) return [];
-    const read = SHOWN[trait as keyof typeof SHOWN];
-    return [{ trait, value, count: before.filter((one) => read(one) === value).length }];
+  return commonAttributes.flatMap(({ name, value }) => {
+    if (!(name in SHOWN)) return [];
+    const read = SHOWN[name as keyof typeof SHOWN];
+    return [{ name, value, count: before.filter((one) => read(one) === value).length }];
   });
 }

@@ -27,10 +27,10 @@ export function describeStates(summary: StateCounts): string {
 }
 
 /** Where a rollout stands, the same on the command line and on the page: `since` when is said beside it. */
-export function describeRollout({ split, state, steps, why }: Rollout): string {
+export function describeRollout({ split, state, steps, reason }: Rollout): string {
   const { tag, value, weight } = split;
   const name = `${tag}=${value}`;
-  if (state === 'returned') return `nobody gets ${name} any more: ${why}`;
+  if (state === 'returned') return `nobody gets ${name} any more: ${reason}`;
   const said = `${name} has ${weight} % of the users`;
   if (state === 'done') return `${said}, and all steps are done`;
   const next = steps.filter((step) => step > weight).map((step) => `${step} %`);

@@ -45,26 +45,26 @@ const WORDS: Readonly<Record<Reason, Words>> = {
   },
   deregistered: {
     says: (d) =>
-      d.who === ''
+      d.actor === ''
         ? `a client deregistered it${heldBy(d)}`
-        : `${d.who} deregistered it${because(d)}`,
+        : `${d.actor} deregistered it${because(d)}`,
     advice: (d) =>
-      d.who === ''
+      d.actor === ''
         ? 'look for a program or script that deregisters this id'
-        : `ask ${d.who}; see also \`rollcall events audit\``,
+        : `ask ${d.actor}; see also \`rollcall events audit\``,
   },
   revoked: {
     says: (d) =>
-      `${d.who || 'an operator'} ended its session ${describeSession(d.session)}${because(d)}`,
+      `${d.actor || 'an operator'} ended its session ${describeSession(d.session)}${because(d)}`,
     advice: (d) =>
-      `ask ${d.who || 'whoever operates the cluster'}; see also \`rollcall events audit\`. To have it ` +
+      `ask ${d.actor || 'whoever operates the cluster'}; see also \`rollcall events audit\`. To have it ` +
       'back, restart its process: it does not register again by itself',
   },
   replaced: {
     says: (d) =>
       isItself(d)
         ? `it registered anew from the same address and port${wasServedSuspect(d) ? ', while it was served as a suspect' : ''}`
-        : `another registration${d.who === '' ? '' : ` (at ${d.who})`} took its id`,
+        : `another registration${d.actor === '' ? '' : ` (at ${d.actor})`} took its id`,
     advice: (d) =>
       isItself(d)
         ? 'this is normal if its process was restarted, or could not reach the cluster for longer ' +
@@ -85,7 +85,7 @@ function wasServedSuspect({ sessionTimeoutMs }: DepartureView): boolean {
 
 /** As after a restart, or a session that was lost: nobody else took the place. */
 function isItself(departure: DepartureView): boolean {
-  return departure.who === place(departure);
+  return departure.actor === place(departure);
 }
 
 const AFTER_TOKEN_EXPIRY: Words = {
@@ -96,8 +96,11 @@ const AFTER_TOKEN_EXPIRY: Words = {
 };
 
 /** Whether the cluster has recorded the expiry of a token as the cause. */
-export function leftOnTokenExpiry({ who, why }: Pick<DepartureView, 'who' | 'why'>): boolean {
-  return who === '' && why === TOKEN_EXPIRED;
+export function leftOnTokenExpiry({
+  actor,
+  actorReason,
+}: Pick<DepartureView, 'actor' | 'actorReason'>): boolean {
+  return actor === '' && actorReason === TOKEN_EXPIRED;
 }
 
 function wordsFor(departure: DepartureView): Words {
@@ -131,6 +134,6 @@ function through({ member }: DepartureView): string {
   return member === '' ? '' : `, last attached through ${member}`;
 }
 
-function because({ why }: DepartureView): string {
-  return why === '' ? ', giving no reason' : `: "${why}"`;
+function because({ actorReason }: DepartureView): string {
+  return actorReason === '' ? ', giving no reason' : `: "${actorReason}"`;
 }

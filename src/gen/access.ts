@@ -53,7 +53,7 @@ export interface RulesResponse {
 export interface SetRuleRequest {
   readonly rule: AccessRule | undefined;
   /** For the audit. */
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
   /** More than 30 % of the instances of a service may leave the roll. Without it such a change is refused: CONFIRMATION_REQUIRED. */
   readonly allowDeregistrations: boolean;
@@ -69,7 +69,7 @@ export interface RemoveRuleRequest {
   readonly kind: string;
   readonly name: string;
   /** For the audit. */
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
   /** As in SetRuleRequest. */
   readonly allowDeregistrations: boolean;
@@ -109,7 +109,7 @@ export interface ExplainRequest {
 export interface ExplainResponse {
   readonly allowed: boolean;
   /** The rule that allows it, or the grant that would. */
-  readonly why: string;
+  readonly reason: string;
   /** Of access: it is refused only when that is enforce. */
   readonly mode: string;
   readonly identities: readonly string[];

@@ -41,7 +41,7 @@ export interface CallsRequest {
   /** So many count, the present one among them: up to 60, of instances up to 15. 0 means 15. */
   readonly minutes: number;
   /** Only what callers have told the member that answers. Otherwise it asks the others too. */
-  readonly own: boolean;
+  readonly localOnly: boolean;
 }
 
 export interface CallsRow {
@@ -63,7 +63,7 @@ export interface CallsRow {
 /** What one identity has reported of the two versions of a split service, since their shares were last changed. */
 export interface SplitCalls {
   /** Says only whether two of them are the same. */
-  readonly who: number;
+  readonly identityHash: number;
   readonly oldVersion: CallTimes | undefined;
   readonly newVersion: CallTimes | undefined;
 }
@@ -76,7 +76,7 @@ export interface CallsResponse {
   /** Of that service, oldest first; those without calls are left out. */
   readonly minutes: readonly CallsRow[];
   /** Names of members that did not answer: what their callers said is missing. */
-  readonly silent: readonly string[];
+  readonly unreachableMembers: readonly string[];
   /** Of the service that was asked for, where it is split: the seed and the weight, as "x7f3/5", and what was reported under them. */
   readonly split: string;
   readonly reports: readonly SplitCalls[];

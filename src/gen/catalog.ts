@@ -150,7 +150,7 @@ export interface ServiceSettings {
 export interface GetServiceRequest {
   readonly service: string;
   readonly consistency: number;
-  readonly floor: number;
+  readonly minRevision: number;
 }
 
 export interface GetServiceResponse {
@@ -168,7 +168,7 @@ export interface SetServiceRequest {
   readonly settings: ServiceSettings | undefined;
   readonly version: number | undefined;
   /** For the audit. */
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
   /** Which of its members is set. */
   readonly versionSet?: 'version';
@@ -187,7 +187,7 @@ export interface SetOverrideRequest {
    * register.
    */
   readonly action: string;
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
   /** Milliseconds since 1970; 0 until lifted. */
   readonly until: number;
@@ -200,7 +200,7 @@ export interface SetOverrideResponse {
 export interface DeleteOverrideRequest {
   readonly service: string;
   readonly id: string;
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
 }
 
@@ -212,7 +212,7 @@ export interface OverridesRequest {
   /** Empty: of all services. */
   readonly service: string;
   readonly consistency: number;
-  readonly floor: number;
+  readonly minRevision: number;
   readonly limit: number;
   /** "service/id"; from `next_after`. */
   readonly after: string;
@@ -235,7 +235,7 @@ export interface DeparturesRequest {
   /** Empty: of all ids. */
   readonly id: string;
   readonly consistency: number;
-  readonly floor: number;
+  readonly minRevision: number;
 }
 
 /** A registration that ended. */
@@ -260,9 +260,9 @@ export interface Departure {
   /** Name, or id when the name is not known, of the member through which that session was attached. */
   readonly member: string;
   /** An operator's name, or the new holder's address. */
-  readonly who: string;
+  readonly actor: string;
   /** The operator's reason, or "its token expired". */
-  readonly why: string;
+  readonly actorReason: string;
 }
 
 export interface DeparturesResponse {
@@ -273,7 +273,7 @@ export interface DeparturesResponse {
 
 export interface ServicesRequest {
   readonly consistency: number;
-  readonly floor: number;
+  readonly minRevision: number;
   readonly limit: number;
   readonly after: string;
 }
@@ -322,7 +322,7 @@ export interface InstanceFilter {
 export interface InstancesRequest {
   readonly service: string;
   readonly consistency: number;
-  readonly floor: number;
+  readonly minRevision: number;
   readonly filter: InstanceFilter | undefined;
   /** 0 or anything above 1000 means 1000. A page holds what of that many passes the filter. */
   readonly limit: number;
@@ -370,7 +370,7 @@ export interface SubscribeResponse {
   /** After the first snapshot, after each marked one, and at every change. */
   readonly settings: ServiceSettings | undefined;
   /** In the first message: the history that this stream tells. */
-  readonly history: string;
+  readonly clusterEpoch: string;
   /** Which of its members is set. */
   readonly kind?: 'snapshot' | 'changes' | 'bookmark' | 'stale' | 'live' | 'settings';
 }
@@ -379,7 +379,7 @@ export interface InstanceSnapshot {
   readonly instances: readonly Instance[];
   readonly revision: number;
   /** It replaces what was missed. */
-  readonly marked: boolean;
+  readonly resync: boolean;
   /** The rest follows in the next message; only the whole may be shown. */
   readonly more: boolean;
   /** Marked because the revision asked for is of another history: nothing known from there counts here. */
@@ -474,7 +474,7 @@ export interface DeregisterRequest {
   /** 0: whatever claim stands. */
   readonly incarnation: number;
   /** Not empty: an operator does it, and the act is in the audit. */
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
 }
 
@@ -485,7 +485,7 @@ export interface DeregisterResponse {
 export interface SuspectsRequest {
   readonly service: string;
   readonly consistency: number;
-  readonly floor: number;
+  readonly minRevision: number;
   /** 0 or anything above 1000 means 1000. A page of large instances holds fewer. */
   readonly limit: number;
   /** From `next_after`. */
@@ -521,7 +521,7 @@ export interface SuspectsResponse {
 
 export interface DropSuspectsRequest {
   readonly service: string;
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
 }
 
@@ -558,7 +558,7 @@ export interface RegisterStreamRequest {
 
 export const RegistrationStatus = {
   REGISTRATION_STATUS_UNSPECIFIED: 0,
-  HELD: 1,
+  REGISTERED: 1,
   /** Another registration took the id, which `instance` shows; this call ends. */
   REPLACED: 2,
 } as const;
@@ -568,9 +568,9 @@ export interface RegisterStreamResponse {
   readonly instance: Instance | undefined;
   readonly state: number;
   readonly revision: number;
-  readonly hold: number;
+  readonly status: number;
   /** In the first message: the history in which it is registered. */
-  readonly history: string;
+  readonly clusterEpoch: string;
 }
 
 export interface SetStateRequest {

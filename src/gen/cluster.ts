@@ -56,8 +56,8 @@ export interface Namespace {
   readonly nodes: number;
   readonly sessions: number;
   /** Of the whole of it: a quota on its "/". 0: no bound of that kind. */
-  readonly nodesMax: number;
-  readonly bytesMax: number;
+  readonly maxNodes: number;
+  readonly maxBytes: number;
 }
 
 export interface NamespacesResponse {
@@ -69,7 +69,7 @@ export interface NamespacesResponse {
 export interface CreateNamespaceRequest {
   readonly name: string;
   /** For the audit. */
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
 }
 
@@ -82,7 +82,7 @@ export interface RemoveNamespaceRequest {
   /** With its nodes; otherwise it is refused while there are some. Sessions keep it in any case. */
   readonly recursive: boolean;
   /** For the audit. */
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
 }
 
@@ -206,7 +206,7 @@ export interface MembersResponse {
 
 export interface AuditRequest {
   readonly consistency: number;
-  readonly floor: number;
+  readonly minRevision: number;
   /** 0 or anything above 1000 means 1000. */
   readonly limit: number;
   /** Acts before this revision; from `next_before`. 0: from the newest. */
@@ -228,8 +228,8 @@ export interface AuditEntry {
   /** "service/id", a service, a path (and how many more), a session's id, a member's name, a number of voters, or a cluster version. */
   readonly subject: string;
   /** "as member:NAME": that member did it by itself. */
-  readonly who: string;
-  readonly why: string;
+  readonly actor: string;
+  readonly reason: string;
 }
 
 export interface AuditResponse {
@@ -247,9 +247,9 @@ export interface EventsRequest {
 }
 
 /** So many of those that were looked at have this in common. */
-export interface Share {
+export interface CommonAttribute {
   /** service, reason, zone, host, member (through which their sessions were attached), or version (the tag). */
-  readonly trait: string;
+  readonly name: string;
   readonly value: string;
   readonly count: number;
 }
@@ -260,7 +260,7 @@ export interface BulkChangeEvent {
    * joined; lost: without a word; left: by themselves or by somebody's hand; replaced: by other registrations; suspect:
    * timed out, and served as a last resort.
    */
-  readonly movement: string;
+  readonly kind: string;
   /** Of the last of them, milliseconds since 1970. */
   readonly until: number;
   readonly revision: number;
@@ -270,7 +270,7 @@ export interface BulkChangeEvent {
   /** So many were looked at for the shares. */
   readonly sample: number;
   /** Of each trait the largest, in that order. */
-  readonly shares: readonly Share[];
+  readonly commonAttributes: readonly CommonAttribute[];
   /** From the record of departures, which holds the last of each service only: there may have been more. */
   readonly partial: boolean;
 }
@@ -296,11 +296,11 @@ export interface LogEvent {
 export interface ClusterEvent {
   /** Milliseconds since 1970. */
   readonly time: number;
-  readonly crowd: BulkChangeEvent | undefined;
+  readonly bulkChange: BulkChangeEvent | undefined;
   readonly leader: LeaderEvent | undefined;
   readonly log: LogEvent | undefined;
   /** Which of its members is set. */
-  readonly kind?: 'crowd' | 'leader' | 'log';
+  readonly kind?: 'bulkChange' | 'leader' | 'log';
 }
 
 export interface EventsResponse {
@@ -373,7 +373,7 @@ export interface DiagnoseResponse {
   readonly writesMs: readonly number[];
   /** Why they could not be made, or not in time; empty: they were. */
   readonly writeError: string;
-  readonly ways: readonly Way[];
+  readonly peerProbes: readonly PeerProbe[];
   /** Why newer files of its certificate are not taken; empty: those in use are the newest. */
   readonly certificateError: string;
   /** Which of its members is set. */
@@ -389,7 +389,7 @@ export interface DiagnoseResponse {
 }
 
 /** From the answering member to a port of another. */
-export interface Way {
+export interface PeerProbe {
   readonly member: string;
   /** peer: the members' own. client: where clients come. */
   readonly port: string;
@@ -398,7 +398,7 @@ export interface Way {
   /** Until the connection stood. */
   readonly ms: number;
   /** Why there is none; empty: there is. */
-  readonly problem: string;
+  readonly error: string;
 }
 
 export interface ForwardToMemberRequest {
@@ -417,9 +417,9 @@ export interface ForwardToMemberResponse {
   /** The response of that method. */
   readonly response: Uint8Array | undefined;
   /** Why there is none: that member refuses, or it does not answer the one that was asked. */
-  readonly problem: ErrorDetail | undefined;
+  readonly error: ErrorDetail | undefined;
   /** Which of its members is set. */
-  readonly answer?: 'response' | 'problem';
+  readonly result?: 'response' | 'error';
 }
 
 export interface SlowRequestsRequest {
@@ -483,7 +483,7 @@ export interface ChangeMemberRequest {
   /** Only say what would come of it. */
   readonly dryRun: boolean;
   /** For the audit. */
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
   /** Of the action voters: 3, 5 or 7. */
   readonly voters: number;

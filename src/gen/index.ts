@@ -39,6 +39,7 @@ export interface Messages {
   ChangeMemberResponse: cluster.ChangeMemberResponse;
   CloseSessionRequest: sessions.CloseSessionRequest;
   ClusterEvent: cluster.ClusterEvent;
+  CommonAttribute: cluster.CommonAttribute;
   CreateNamespaceRequest: cluster.CreateNamespaceRequest;
   CreateNamespaceResponse: cluster.CreateNamespaceResponse;
   CreateRequest: tree.CreateRequest;
@@ -114,6 +115,7 @@ export interface Messages {
   OverrideOf: catalog.OverrideOf;
   OverridesRequest: catalog.OverridesRequest;
   OverridesResponse: catalog.OverridesResponse;
+  PeerProbe: cluster.PeerProbe;
   PreviewRegisterResponse: catalog.PreviewRegisterResponse;
   PreviewRequest: access.PreviewRequest;
   PreviewResponse: access.PreviewResponse;
@@ -158,7 +160,6 @@ export interface Messages {
   SetServiceResponse: catalog.SetServiceResponse;
   SetStateRequest: catalog.SetStateRequest;
   SetStateResponse: catalog.SetStateResponse;
-  Share: cluster.Share;
   SlowRequest: cluster.SlowRequest;
   SlowRequestsRequest: cluster.SlowRequestsRequest;
   SlowRequestsResponse: cluster.SlowRequestsResponse;
@@ -184,7 +185,6 @@ export interface Messages {
   UpdateInstanceRequest: catalog.UpdateInstanceRequest;
   WatchRequest: tree.WatchRequest;
   WatchResponse: tree.WatchResponse;
-  Way: cluster.Way;
 }
 
 /** Every service by its name. */

@@ -111,7 +111,7 @@ message BootstrapRequest {
   string name = 1;
   string member_id = 2;
   string cluster_id = 3;
-  repeated InitialMember founders = 4;
+  repeated InitialMember initial_members = 4;
   uint32 protocol_version = 5;
   uint32 generation = 6;
   string mark = 7;
@@ -122,7 +122,7 @@ message BootstrapResponse {
   string name = 1;
   string member_id = 2;
   string cluster_id = 3;
-  repeated InitialMember founders = 4;
+  repeated InitialMember initial_members = 4;
   uint32 protocol_version = 5;
   uint32 generation = 6;
   string mark = 7;
@@ -147,13 +147,13 @@ message ForwardRequest {
   string cluster_id = 1;
   uint32 generation = 2;
   string mark = 3;
-  bytes question = 4;
+  bytes request = 4;
   string client = 5;
-  repeated string proven = 6;
+  repeated string identities = 6;
   string namespace = 7;
 }
 message ForwardResponse {
-  bytes answer = 1;
+  bytes response = 1;
 }
 `,
   'rollcall/v1/access.proto': `
@@ -187,7 +187,7 @@ message RulesResponse {
 }
 message SetRuleRequest {
   AccessRule rule = 1;
-  string who = 2;
+  string actor = 2;
   string reason = 3;
   bool allow_deregistrations = 4;
   bool allow_unauthenticated_peers = 5;
@@ -198,7 +198,7 @@ message SetRuleResponse {
 message RemoveRuleRequest {
   string kind = 1;
   string name = 2;
-  string who = 3;
+  string actor = 3;
   string reason = 4;
   bool allow_deregistrations = 5;
 }
@@ -224,7 +224,7 @@ message ExplainRequest {
 }
 message ExplainResponse {
   bool allowed = 1;
-  string why = 2;
+  string reason = 2;
   string mode = 3;
   repeated string identities = 4;
 }
@@ -255,7 +255,7 @@ message CallReport {
 message CallsRequest {
   string service = 1;
   uint32 minutes = 2;
-  bool own = 3;
+  bool local_only = 3;
 }
 message CallsRow {
   string name = 1;
@@ -269,7 +269,7 @@ message CallsRow {
   CallTimes times = 9;
 }
 message SplitCalls {
-  uint32 who = 1;
+  uint32 identity_hash = 1;
   CallTimes old_version = 2;
   CallTimes new_version = 3;
 }
@@ -277,7 +277,7 @@ message CallsResponse {
   repeated CallsRow services = 1;
   repeated CallsRow instances = 2;
   repeated CallsRow minutes = 3;
-  repeated string silent = 4;
+  repeated string unreachable_members = 4;
   string split = 5;
   repeated SplitCalls reports = 6;
   uint64 denied_reports = 7;
@@ -347,7 +347,7 @@ message ServiceSettings {
 message GetServiceRequest {
   string service = 1;
   Consistency consistency = 2;
-  uint64 floor = 3;
+  uint64 min_revision = 3;
 }
 message GetServiceResponse {
   string service = 1;
@@ -363,7 +363,7 @@ message SetServiceRequest {
   oneof version_set {
     uint32 version = 3;
   }
-  string who = 4;
+  string actor = 4;
   string reason = 5;
 }
 message SetServiceResponse {
@@ -374,7 +374,7 @@ message SetOverrideRequest {
   string service = 1;
   string id = 2;
   string action = 3;
-  string who = 4;
+  string actor = 4;
   string reason = 5;
   uint64 until = 6;
 }
@@ -384,7 +384,7 @@ message SetOverrideResponse {
 message DeleteOverrideRequest {
   string service = 1;
   string id = 2;
-  string who = 3;
+  string actor = 3;
   string reason = 4;
 }
 message DeleteOverrideResponse {
@@ -393,7 +393,7 @@ message DeleteOverrideResponse {
 message OverridesRequest {
   string service = 1;
   Consistency consistency = 2;
-  uint64 floor = 3;
+  uint64 min_revision = 3;
   uint32 limit = 4;
   string after = 5;
 }
@@ -411,7 +411,7 @@ message DeparturesRequest {
   string service = 1;
   string id = 2;
   Consistency consistency = 3;
-  uint64 floor = 4;
+  uint64 min_revision = 4;
 }
 message Departure {
   string service = 1;
@@ -428,8 +428,8 @@ message Departure {
   uint32 session_timeout_ms = 12;
   uint32 grace_ms = 13;
   string member = 14;
-  string who = 15;
-  string why = 16;
+  string actor = 15;
+  string actor_reason = 16;
 }
 message DeparturesResponse {
   repeated Departure departures = 1;
@@ -437,7 +437,7 @@ message DeparturesResponse {
 }
 message ServicesRequest {
   Consistency consistency = 1;
-  uint64 floor = 2;
+  uint64 min_revision = 2;
   uint32 limit = 3;
   string after = 4;
 }
@@ -470,7 +470,7 @@ message InstanceFilter {
 message InstancesRequest {
   string service = 1;
   Consistency consistency = 2;
-  uint64 floor = 3;
+  uint64 min_revision = 3;
   InstanceFilter filter = 4;
   uint32 limit = 5;
   string after = 6;
@@ -496,12 +496,12 @@ message SubscribeResponse {
     uint64 live = 5;
     ServiceSettings settings = 6;
   }
-  string history = 15;
+  string cluster_epoch = 15;
 }
 message InstanceSnapshot {
   repeated Instance instances = 1;
   uint64 revision = 2;
-  bool marked = 3;
+  bool resync = 3;
   bool more = 4;
   bool epoch_changed = 5;
 }
@@ -559,7 +559,7 @@ message DeregisterRequest {
   string service = 1;
   string id = 2;
   uint64 incarnation = 3;
-  string who = 4;
+  string actor = 4;
   string reason = 5;
 }
 message DeregisterResponse {
@@ -568,7 +568,7 @@ message DeregisterResponse {
 message SuspectsRequest {
   string service = 1;
   Consistency consistency = 2;
-  uint64 floor = 3;
+  uint64 min_revision = 3;
   uint32 limit = 4;
   string after = 5;
 }
@@ -587,7 +587,7 @@ message SuspectsResponse {
 }
 message DropSuspectsRequest {
   string service = 1;
-  string who = 2;
+  string actor = 2;
   string reason = 3;
 }
 message DropSuspectsResponse {
@@ -617,15 +617,15 @@ message RegisterStreamRequest {
 }
 enum RegistrationStatus {
   REGISTRATION_STATUS_UNSPECIFIED = 0;
-  HELD = 1;
+  REGISTERED = 1;
   REPLACED = 2;
 }
 message RegisterStreamResponse {
   Instance instance = 1;
   InstanceState state = 2;
   uint64 revision = 3;
-  RegistrationStatus hold = 4;
-  string history = 15;
+  RegistrationStatus status = 4;
+  string cluster_epoch = 15;
 }
 message SetStateRequest {
   string service = 1;
@@ -698,8 +698,8 @@ message Namespace {
   string name = 1;
   uint32 nodes = 2;
   uint32 sessions = 3;
-  uint64 nodes_max = 4;
-  uint64 bytes_max = 5;
+  uint64 max_nodes = 4;
+  uint64 max_bytes = 5;
 }
 message NamespacesResponse {
   repeated Namespace namespaces = 1;
@@ -707,7 +707,7 @@ message NamespacesResponse {
 }
 message CreateNamespaceRequest {
   string name = 1;
-  string who = 2;
+  string actor = 2;
   string reason = 3;
 }
 message CreateNamespaceResponse {
@@ -716,7 +716,7 @@ message CreateNamespaceResponse {
 message RemoveNamespaceRequest {
   string name = 1;
   bool recursive = 2;
-  string who = 3;
+  string actor = 3;
   string reason = 4;
 }
 message RemoveNamespaceResponse {
@@ -788,7 +788,7 @@ message MembersResponse {
 }
 message AuditRequest {
   Consistency consistency = 1;
-  uint64 floor = 2;
+  uint64 min_revision = 2;
   uint32 limit = 3;
   uint64 before = 4;
   bool values = 5;
@@ -798,8 +798,8 @@ message AuditEntry {
   uint64 time = 2;
   string action = 3;
   string subject = 4;
-  string who = 5;
-  string why = 6;
+  string actor = 5;
+  string reason = 6;
 }
 message AuditResponse {
   repeated AuditEntry entries = 1;
@@ -810,19 +810,19 @@ message EventsRequest {
   uint64 since = 1;
   string instance = 2;
 }
-message Share {
-  string trait = 1;
+message CommonAttribute {
+  string name = 1;
   string value = 2;
   uint32 count = 3;
 }
 message BulkChangeEvent {
-  string movement = 1;
+  string kind = 1;
   uint64 until = 2;
   uint64 revision = 3;
   uint32 count = 4;
   repeated string names = 5;
   uint32 sample = 6;
-  repeated Share shares = 7;
+  repeated CommonAttribute common_attributes = 7;
   bool partial = 8;
 }
 message LeaderEvent {
@@ -838,7 +838,7 @@ message LogEvent {
 message ClusterEvent {
   uint64 time = 1;
   oneof kind {
-    BulkChangeEvent crowd = 2;
+    BulkChangeEvent bulk_change = 2;
     LeaderEvent leader = 3;
     LogEvent log = 4;
   }
@@ -897,15 +897,15 @@ message DiagnoseResponse {
   }
   repeated double writes_ms = 16;
   string write_error = 17;
-  repeated Way ways = 18;
+  repeated PeerProbe peer_probes = 18;
   string certificate_error = 19;
 }
-message Way {
+message PeerProbe {
   string member = 1;
   string port = 2;
   string address = 3;
   double ms = 4;
-  string problem = 5;
+  string error = 5;
 }
 message ForwardToMemberRequest {
   string member = 1;
@@ -913,9 +913,9 @@ message ForwardToMemberRequest {
   bytes request = 3;
 }
 message ForwardToMemberResponse {
-  oneof answer {
+  oneof result {
     bytes response = 1;
-    ErrorDetail problem = 2;
+    ErrorDetail error = 2;
   }
 }
 message SlowRequestsRequest {
@@ -953,7 +953,7 @@ message ChangeMemberRequest {
   string action = 1;
   string name = 2;
   bool dry_run = 3;
-  string who = 4;
+  string actor = 4;
   string reason = 5;
   uint32 voters = 6;
   bool auto = 7;
@@ -1022,7 +1022,7 @@ message SessionInfo {
 }
 message ListSessionsRequest {
   Consistency consistency = 1;
-  uint64 floor = 2;
+  uint64 min_revision = 2;
   uint32 limit = 3;
   uint64 after = 4;
 }
@@ -1034,7 +1034,7 @@ message ListSessionsResponse {
 message GetSessionRequest {
   uint64 session = 1;
   Consistency consistency = 2;
-  uint64 floor = 3;
+  uint64 min_revision = 3;
   uint32 limit = 4;
   string after = 5;
 }
@@ -1046,7 +1046,7 @@ message GetSessionResponse {
 }
 message RevokeSessionRequest {
   uint64 session = 1;
-  string who = 2;
+  string actor = 2;
   string reason = 3;
 }
 message RevokeSessionResponse {
@@ -1093,7 +1093,7 @@ message StreamOperation {
 }
 message StreamResponse {
   repeated StreamItem items = 1;
-  string history = 15;
+  string cluster_epoch = 15;
 }
 message StreamItem {
   oneof item {
@@ -1228,7 +1228,7 @@ message DeleteRequest {
     uint32 version = 2;
   }
   bool recursive = 3;
-  string who = 4;
+  string actor = 4;
   string reason = 5;
 }
 message DeleteResponse {
@@ -1238,7 +1238,7 @@ message DeleteResponse {
 message GetAclRequest {
   string path = 1;
   Consistency consistency = 2;
-  uint64 floor = 3;
+  uint64 min_revision = 3;
 }
 message GetAclResponse {
   repeated AclEntry acl = 1;
@@ -1255,13 +1255,13 @@ message SetAclRequest {
 message HistoryRequest {
   string path = 1;
   Consistency consistency = 2;
-  uint64 floor = 3;
+  uint64 min_revision = 3;
 }
 message NodeVersion {
   uint64 revision = 1;
   uint64 time = 2;
   uint32 version = 3;
-  string who = 4;
+  string actor = 4;
   string reason = 5;
   bytes data = 6;
   repeated AclEntry acl = 7;
@@ -1270,7 +1270,7 @@ message NodeVersion {
 message Replacement {
   uint64 revision = 1;
   uint64 time = 2;
-  string who = 3;
+  string actor = 3;
   string reason = 4;
   bool deleted = 5;
 }
@@ -1281,7 +1281,7 @@ message HistoryResponse {
 message PurgeHistoryRequest {
   string path = 1;
   uint64 value = 2;
-  string who = 3;
+  string actor = 3;
   string reason = 4;
 }
 message PurgeHistoryResponse {
@@ -1290,12 +1290,12 @@ message PurgeHistoryResponse {
 }
 message QuotasRequest {
   Consistency consistency = 1;
-  uint64 floor = 2;
+  uint64 min_revision = 2;
 }
 message Quota {
   string path = 1;
-  uint64 nodes_max = 2;
-  uint64 bytes_max = 3;
+  uint64 max_nodes = 2;
+  uint64 max_bytes = 3;
   uint64 nodes = 4;
   uint64 bytes = 5;
 }
@@ -1305,9 +1305,9 @@ message QuotasResponse {
 }
 message SetQuotaRequest {
   string path = 1;
-  uint64 nodes_max = 2;
-  uint64 bytes_max = 3;
-  string who = 4;
+  uint64 max_nodes = 2;
+  uint64 max_bytes = 3;
+  string actor = 4;
   string reason = 5;
 }
 message SetQuotaResponse {
@@ -1316,7 +1316,7 @@ message SetQuotaResponse {
 message GetRequest {
   string path = 1;
   Consistency consistency = 2;
-  uint64 floor = 3;
+  uint64 min_revision = 3;
 }
 message GetResponse {
   Node node = 1;
@@ -1325,7 +1325,7 @@ message GetResponse {
 message ListRequest {
   string path = 1;
   Consistency consistency = 2;
-  uint64 floor = 3;
+  uint64 min_revision = 3;
   uint32 limit = 4;
   string after = 5;
   bool with_data = 6;
@@ -1370,13 +1370,13 @@ message Operation {
     CreateRequest create = 1;
     SetRequest set = 2;
     DeleteRequest delete = 3;
-    AdvanceCountersRequest raise = 4;
+    AdvanceCountersRequest advance_counters = 4;
   }
 }
 message TransactRequest {
   repeated Guard guards = 1;
   repeated Operation operations = 2;
-  string who = 3;
+  string actor = 3;
   string reason = 4;
 }
 message TransactResponse {
@@ -1417,7 +1417,7 @@ message Event {
 }
 message Override {
   string action = 1;
-  string who = 2;
+  string actor = 2;
   string reason = 3;
   uint64 until = 4;
   uint64 revision = 5;
@@ -1430,13 +1430,13 @@ message WatchResponse {
     Stale stale = 4;
     uint64 live = 5;
   }
-  string history = 15;
+  string cluster_epoch = 15;
 }
 message Snapshot {
   repeated SnapshotNode nodes = 1;
   uint64 revision = 2;
   bool complete = 3;
-  bool marked = 4;
+  bool resync = 4;
   bool restarted = 5;
   bool epoch_changed = 6;
 }

@@ -96,7 +96,7 @@ export interface SessionInfo {
 
 export interface ListSessionsRequest {
   readonly consistency: number;
-  readonly floor: number;
+  readonly minRevision: number;
   /** 0 or anything above 1000 means 1000. */
   readonly limit: number;
   /** Sessions after this one; from `next_after`. */
@@ -113,7 +113,7 @@ export interface ListSessionsResponse {
 export interface GetSessionRequest {
   readonly session: number;
   readonly consistency: number;
-  readonly floor: number;
+  readonly minRevision: number;
   readonly limit: number;
   /** Paths after this one. */
   readonly after: string;
@@ -129,7 +129,7 @@ export interface GetSessionResponse {
 export interface RevokeSessionRequest {
   readonly session: number;
   /** For the audit. */
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
 }
 
@@ -222,7 +222,7 @@ export interface StreamResponse {
    * In the first message: the history that answers. A stream that is opened for another one, by the header
    * `rollcall-cluster-epoch`, ends at once with WRONG_CLUSTER.
    */
-  readonly history: string;
+  readonly clusterEpoch: string;
 }
 
 export interface StreamItem {

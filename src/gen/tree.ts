@@ -40,7 +40,7 @@ export const NodeKind = {
 export const Consistency = {
   /** As of a moment after the call began, from any member. */
   CONSISTENCY_LINEARIZABLE: 0,
-  /** Local to the member, never behind `floor`. */
+  /** Local to the member, never behind `min_revision`. */
   CONSISTENCY_SESSION: 1,
 } as const;
 
@@ -132,7 +132,7 @@ export interface DeleteRequest {
   /** With everything below, at one revision; not in transactions, not with a version. */
   readonly recursive: boolean;
   /** Who does it and why, for the history of what goes. In a transaction that says it of all its operations. */
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
   /** Which of its members is set. */
   readonly versionSet?: 'version';
@@ -147,7 +147,7 @@ export interface DeleteResponse {
 export interface GetAclRequest {
   readonly path: string;
   readonly consistency: number;
-  readonly floor: number;
+  readonly minRevision: number;
 }
 
 export interface GetAclResponse {
@@ -168,7 +168,7 @@ export interface SetAclRequest {
 export interface HistoryRequest {
   readonly path: string;
   readonly consistency: number;
-  readonly floor: number;
+  readonly minRevision: number;
 }
 
 /** A value that stands at a path, or stood there. */
@@ -180,7 +180,7 @@ export interface NodeVersion {
   /** Of the node. */
   readonly version: number;
   /** Who wrote it: what he has shown or else his address, and in front of that what he calls himself. */
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
   readonly data: Uint8Array;
   /** Who may read it. Of what stood there before, that of then; whoever reads it needs both. */
@@ -193,7 +193,7 @@ export interface Replacement {
   /** Of the change that put another value in its place, or deleted the node. */
   readonly revision: number;
   readonly time: number;
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
   readonly deleted: boolean;
 }
@@ -209,7 +209,7 @@ export interface PurgeHistoryRequest {
   /** Of the value to erase. 0: all that stood there before. */
   readonly value: number;
   /** For the audit. */
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
 }
 
@@ -221,14 +221,14 @@ export interface PurgeHistoryResponse {
 
 export interface QuotasRequest {
   readonly consistency: number;
-  readonly floor: number;
+  readonly minRevision: number;
 }
 
 export interface Quota {
   readonly path: string;
   /** 0: no bound of that kind. */
-  readonly nodesMax: number;
-  readonly bytesMax: number;
+  readonly maxNodes: number;
+  readonly maxBytes: number;
   /** What stands there now, the root counted. */
   readonly nodes: number;
   readonly bytes: number;
@@ -241,10 +241,10 @@ export interface QuotasResponse {
 
 export interface SetQuotaRequest {
   readonly path: string;
-  readonly nodesMax: number;
-  readonly bytesMax: number;
+  readonly maxNodes: number;
+  readonly maxBytes: number;
   /** For the audit. */
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
 }
 
@@ -256,7 +256,7 @@ export interface GetRequest {
   readonly path: string;
   readonly consistency: number;
   /** Session reads: not behind this revision. */
-  readonly floor: number;
+  readonly minRevision: number;
 }
 
 export interface GetResponse {
@@ -268,7 +268,7 @@ export interface GetResponse {
 export interface ListRequest {
   readonly path: string;
   readonly consistency: number;
-  readonly floor: number;
+  readonly minRevision: number;
   /** Nodes a page; 0 or anything above 1000 means 1000. */
   readonly limit: number;
   /** Names after this one (paths, when recursive); from `next_after`. */
@@ -327,16 +327,16 @@ export interface Operation {
   readonly create: CreateRequest | undefined;
   readonly set: SetRequest | undefined;
   readonly delete: DeleteRequest | undefined;
-  readonly raise: AdvanceCountersRequest | undefined;
+  readonly advanceCounters: AdvanceCountersRequest | undefined;
   /** Which of its members is set. */
-  readonly operation?: 'create' | 'set' | 'delete' | 'raise';
+  readonly operation?: 'create' | 'set' | 'delete' | 'advanceCounters';
 }
 
 export interface TransactRequest {
   readonly guards: readonly Guard[];
   readonly operations: readonly Operation[];
   /** Who does it and why, for the history of the values that it ends and writes. */
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
 }
 
@@ -396,7 +396,7 @@ export interface Event {
 export interface Override {
   /** drain or deregister. */
   readonly action: string;
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
   /** Milliseconds since 1970; 0 until lifted. */
   readonly until: number;
@@ -414,7 +414,7 @@ export interface WatchResponse {
   /** Confirmed again, with everything up to this revision delivered. */
   readonly live: number | undefined;
   /** In the first message: the history that this stream tells. */
-  readonly history: string;
+  readonly clusterEpoch: string;
   /** Which of its members is set. */
   readonly kind?: 'snapshot' | 'events' | 'bookmark' | 'stale' | 'live';
 }
@@ -425,7 +425,7 @@ export interface Snapshot {
   readonly revision: number;
   readonly complete: boolean;
   /** It replaces what was missed: history was gone or the reader too slow. */
-  readonly marked: boolean;
+  readonly resync: boolean;
   /** What came of it before is void: it begins anew. */
   readonly restarted: boolean;
   /** Marked because the revision asked for is of another history: nothing known from there counts here. */

@@ -178,5 +178,5 @@ export function builtInGrants(role: string): readonly string[] | undefined {
 export interface Verdict {
   readonly isAllowed: boolean;
   /** For people: the rule that allows it, or the grant that would. */
-  readonly why: string;
+  readonly reason: string;
 }

@@ -6,11 +6,11 @@ import type { AclEntry } from './node.js';
 /** Who wrote a value, and his reason; both may be empty. */
 export interface Author {
   /** What he has shown, and in front of that what he calls himself: "ann as token:ops". */
-  readonly who: string;
-  readonly why: string;
+  readonly actor: string;
+  readonly reason: string;
 }
 
-export const NOBODY: Author = { who: '', why: '' };
+export const NOBODY: Author = { actor: '', reason: '' };
 
 /** A value that a node has, or had until another took its place or the node went. */
 export interface NodeVersion extends Author {
@@ -38,7 +38,7 @@ export interface Replacement extends Author {
 /** `replaced`: the id stayed on the roll, another registration took it. */
 export type DepartureReason = LeaveReason | 'replaced';
 
-/** The `why` of a departure that the expiry of a token caused. It does not name the token. */
+/** The `actorReason` of a departure that the expiry of a token caused. It does not name the token. */
 export const TOKEN_EXPIRED = 'its token expired';
 
 /** A registration that ended. */
@@ -63,9 +63,9 @@ export interface Departure {
   /** The member through which that session was attached; empty when static. */
   readonly member: MemberId | '';
   /** An operator's name, or the new holder's address; empty when nobody in particular. */
-  readonly who: string;
+  readonly actor: string;
   /** The operator's reason, or `TOKEN_EXPIRED`. */
-  readonly why: string;
+  readonly actorReason: string;
 }
 
 /** In the order of their numbers in a configuration: append only. */

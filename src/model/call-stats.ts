@@ -44,7 +44,7 @@ export interface SideCalls {
 
 export interface SplitReport extends SideCalls {
   /** Says only whether two of them are the same. */
-  readonly who: number;
+  readonly identityHash: number;
 }
 
 export interface CallsQuestion {

@@ -9,9 +9,9 @@ import type { LogLine } from './log-buffer.js';
  * deregistered or revoked. replaced: another registration took the id. suspect: timed out, and
  * served as a last resort.
  */
-export type Movement = 'joined' | 'lost' | 'left' | 'replaced' | 'suspect';
+export type BulkChangeKind = 'joined' | 'lost' | 'left' | 'replaced' | 'suspect';
 
-export const MOVEMENT_OF: Readonly<Record<DepartureReason, Movement>> = {
+export const MOVEMENT_OF: Readonly<Record<DepartureReason, BulkChangeKind>> = {
   disconnected: 'lost',
   expired: 'lost',
   closed: 'left',
@@ -24,18 +24,18 @@ export const MOVEMENT_OF: Readonly<Record<DepartureReason, Movement>> = {
 /** What instances may have in common. `member`: through which their sessions were attached. `version`: the tag. */
 export const TRAITS = ['service', 'reason', 'zone', 'host', 'member', 'version'] as const;
 /** One of those. */
-export type Trait = (typeof TRAITS)[number];
+export type AttributeName = (typeof TRAITS)[number];
 
 /** So many of those that were looked at have this in common. */
-export interface Share {
-  readonly trait: Trait;
+export interface CommonAttribute {
+  readonly name: AttributeName;
   readonly value: string;
   readonly count: number;
 }
 
 /** Instances that came or went together. */
 export interface BulkChangeEvent {
-  readonly type: Movement;
+  readonly type: BulkChangeKind;
   /** Of the first and of the last, milliseconds since 1970: stamps of the leader. */
   readonly time: number;
   readonly until: number;
@@ -46,7 +46,7 @@ export interface BulkChangeEvent {
   /** Of very many, shares are those of a sample of this size. */
   readonly sample: number;
   /** The largest of each trait first. */
-  readonly shares: readonly Share[];
+  readonly commonAttributes: readonly CommonAttribute[];
   /** From the record of departures, which holds the last of each service only: there may have been more. */
   readonly isPartial: boolean;
 }

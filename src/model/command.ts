@@ -185,7 +185,7 @@ export interface SetOverride extends OfInstance {
   readonly kind: 'setOverride';
   /** `lift`: what stood ends. */
   readonly action: Override['action'] | 'lift';
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
   /** Milliseconds since 1970, or 0 for "until lifted". */
   readonly until: number;

@@ -33,15 +33,15 @@ export interface MemberDiagnostics {
     /** What small writes to the data directory took until they were on disk, the shortest first. */
     readonly writesMs: readonly number[];
     /** Why they could not be made, or not in time; empty: they were. */
-    readonly problem: string;
+    readonly error: string;
   };
-  readonly ways: readonly Way[];
+  readonly peerProbes: readonly PeerProbe[];
   /** Why newer files of its certificate are not taken; empty: those in use are the newest. */
   readonly certificateError: string;
 }
 
 /** From this member to a port of another. */
-export interface Way {
+export interface PeerProbe {
   readonly member: string;
   /** peer: the members' own. client: where clients come. */
   readonly port: 'peer' | 'client';
@@ -50,7 +50,7 @@ export interface Way {
   /** Until the connection stood. */
   readonly ms: number;
   /** Why there is none; empty: there is. */
-  readonly problem: string;
+  readonly error: string;
 }
 
 /** What takes long, and what may be why. A request that took long. */

@@ -8,8 +8,8 @@ export type MemberAction = (typeof MEMBER_ACTIONS)[number];
 
 /** For the audit. */
 export interface Operator {
-  readonly who: string;
-  readonly why: string;
+  readonly actor: string;
+  readonly reason: string;
 }
 
 /** Odd, since one more survives no further loss; few, since the leader waits for half of them. */

@@ -88,7 +88,7 @@ export function nodesByCreation({ stat: a }: TreeNode, { stat: b }: TreeNode): n
 /** An operator's word over an instance; kept apart from it, so that it survives re-registration. */
 export interface Override {
   readonly action: 'drain' | 'deregister';
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
   /** Milliseconds since 1970, or 0 for "until lifted". */
   readonly until: number;

@@ -179,11 +179,11 @@ export interface MembershipReply {
 /** A client's question about one member, from another that the client reaches. */
 export interface PassedQuestion {
   /** As the public API has it: an `ForwardToMemberRequest`, whose answer is an `ForwardToMemberResponse`. */
-  readonly question: Uint8Array;
+  readonly request: Uint8Array;
   /** HOST:PORT of the client. */
   readonly client: string;
   /** What else it has proven to be. */
-  readonly proven: readonly string[];
+  readonly identities: readonly string[];
   readonly namespace: string;
 }
 

@@ -58,8 +58,8 @@ export interface MembershipAct {
   /** The member's name, or the number of voters. */
   readonly subject: string;
   /** The operator, or the member that did it by itself: "as member:NAME". */
-  readonly who: string;
-  readonly why: string;
+  readonly actor: string;
+  readonly reason: string;
 }
 
 /** Who counts. The only source of truth for membership (build rule R27). */

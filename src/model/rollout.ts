@@ -14,12 +14,12 @@ export interface Rollout {
   /** When it came to where it is, milliseconds since 1970. */
   readonly since: number;
   /** The results of the old version before the current step. */
-  readonly usual: Baseline;
+  readonly baseline: Baseline;
   readonly limits: RolloutLimits;
   /** Whether each step needs a successful `--verify` command. The command is never stored. */
   readonly requiresVerify: boolean;
   /** Why it returned; otherwise empty. */
-  readonly why: string;
+  readonly reason: string;
 }
 
 /** How much worse than the old version the new one may be. */
@@ -43,7 +43,7 @@ export interface CallSummary {
 export interface Baseline {
   /** Applies to the identities that have no entry of their own. */
   readonly shared: CallSummary;
-  readonly byIdentity: readonly (CallSummary & { readonly who: number })[];
+  readonly byIdentity: readonly (CallSummary & { readonly identityHash: number })[];
   /** How many identities are expected to report; 0 if unknown. */
   readonly identities: number;
 }

@@ -44,7 +44,7 @@ const CAUSES: readonly Cause[] = [
 
 export function splitReportFrom(row: wire.SplitCalls): SplitReport {
   return {
-    who: row.who,
+    identityHash: row.identityHash,
     old: faredOf(row.oldVersion ?? NO_CALLS),
     new: faredOf(row.newVersion ?? NO_CALLS),
   };
@@ -94,7 +94,7 @@ export function dataFrom({ data, nullData }: Pick<wire.Node, 'data' | 'nullData'
 export function overrideFrom(message: wire.Override): Override {
   return {
     action: message.action === 'deregister' ? 'deregister' : 'drain',
-    who: message.who,
+    actor: message.actor,
     reason: message.reason,
     until: message.until,
     revision: asRevision(message.revision),

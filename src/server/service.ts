@@ -233,7 +233,7 @@ export interface ReadRequest extends Base {
   readonly query: Query;
   readonly consistency: 'linearizable' | 'session';
   /** Session reads: answered once the member has applied this far. One that the cluster never reached is ignored. */
-  readonly floor: Revision;
+  readonly minRevision: Revision;
 }
 
 /** Answered (`touched`) when the leader has confirmed a report that includes it. */
@@ -311,7 +311,7 @@ export type Delivery =
       readonly revision: Revision;
       /** Until then, events in between change what the parts have shown. */
       readonly complete: boolean;
-      readonly marked: boolean;
+      readonly resync: boolean;
       /** Marked because the watch was to go on from a revision of another history. */
       readonly isForeign: boolean;
       /** Parts before this one are void. */

@@ -215,12 +215,12 @@ export class Work {
   }
 
   /** Remembers an operator's act, which this entry is from now on. `about`: full where it is a path or the name of a service. */
-  audit(action: AuditAction, about: string, { who: said, why }: Author): void {
+  audit(action: AuditAction, about: string, { actor: said, reason }: Author): void {
     const { revision, time, envelope, root } = this;
-    this.hand = { who: said, why };
+    this.hand = { actor: said, reason };
     const subject = rootAbove(about) === root ? about : fullName(root, about);
-    const who = this.state.rights.sign(said, envelope.identities, rootAbove(subject));
-    this.state.audit.add({ revision, time, action, subject, who, why });
+    const actor = this.state.rights.sign(said, envelope.identities, rootAbove(subject));
+    this.state.audit.add({ revision, time, action, subject, actor, reason });
   }
 
   create(parent: NodeRecord, made: NewNode, cause: Cause = 'client'): NodeStat {
@@ -314,7 +314,7 @@ export class Work {
   /** The node changes hands (or is claimed anew) and keeps its place. */
   takeOver(node: NodeRecord, claim: Claim): NodeStat {
     if (node.owner !== claim.owner && isInstance(node)) {
-      const hand = { who: placeText(claim.place), why: '' };
+      const hand = { actor: placeText(claim.place), reason: '' };
       this.#leave(node, 'takeover', hand);
     }
     const wasVacant = isVacant(node);

@@ -79,8 +79,8 @@ function hasMore({ holder, acts }: Signer, other: Signer): boolean {
 }
 
 /** The same somebody is another one in each namespace. */
-function signerIn({ row: { subject, who } }: AuditRecord): string {
-  return fullName(rootAbove(subject), signerOf(who));
+function signerIn({ row: { subject, actor } }: AuditRecord): string {
+  return fullName(rootAbove(subject), signerOf(actor));
 }
 
 function holderOf(record: AuditRecord): string {
@@ -141,6 +141,6 @@ function isThere({ isRemoved }: AuditRecord): boolean {
   return !isRemoved;
 }
 
-function entryOf({ revision, time, action, subject, who, why }: AuditRow): AuditEntry {
-  return { revision, time, action, subject, who, why };
+function entryOf({ revision, time, action, subject, actor, reason }: AuditRow): AuditEntry {
+  return { revision, time, action, subject, actor, reason };
 }

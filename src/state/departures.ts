@@ -224,7 +224,7 @@ export function withTokenExpiry(
   if (owner === undefined || owner.keeping !== undefined) return facts;
   const isCause =
     ENDS_OF_REJECTED.includes(facts.reason) && rights.hasExpiredToken(owner.identities, facts.time);
-  return isCause ? { ...facts, why: TOKEN_EXPIRED } : facts;
+  return isCause ? { ...facts, actorReason: TOKEN_EXPIRED } : facts;
 }
 
 export function factsOf(
@@ -246,7 +246,7 @@ export function factsOf(
     timeoutMs: owner?.timeoutMs ?? 0,
     graceMs: owner?.graceMs ?? 0,
     member: owner?.member ?? '',
-    who: hand.who,
-    why: hand.why,
+    actor: hand.actor,
+    actorReason: hand.reason,
   };
 }

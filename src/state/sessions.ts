@@ -247,8 +247,8 @@ function outcomeBytes(outcome: Outcome): number {
     case 'created':
       return 256 + 2 * outcome.path.length;
     case 'registered': {
-      const { who, reason } = outcome.override ?? { who: '', reason: '' };
-      return 256 + 2 * (outcome.path.length + who.length + reason.length);
+      const { actor, reason } = outcome.override ?? { actor: '', reason: '' };
+      return 256 + 2 * (outcome.path.length + actor.length + reason.length);
     }
     case 'set':
       return 256;

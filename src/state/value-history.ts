@@ -144,7 +144,7 @@ export class PastRecord extends TrackedRow implements RowHolder {
 
   value(): NodeVersion {
     const { revision, time, isDeleted, by } = this;
-    return valueIn(this, { revision, time, isDeleted, who: by.who, why: by.why });
+    return valueIn(this, { revision, time, isDeleted, actor: by.actor, reason: by.reason });
   }
 }
 
@@ -167,7 +167,7 @@ function changeThatEnded(ended: readonly PastRecord[]): ShownAct {
   const top = paths.reduce((a, b) => ((b.length - a.length || compareNames(b, a)) < 0 ? b : a));
   const subject = paths.length === 1 ? top : `${top} and ${paths.length - 1} more`;
   const action = isDeleted ? 'delete' : 'change';
-  return { revision, time, action, subject, who: by.who, why: by.why };
+  return { revision, time, action, subject, actor: by.actor, reason: by.reason };
 }
 
 /** What a value takes. */

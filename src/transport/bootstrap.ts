@@ -95,7 +95,7 @@ export class Meeting {
       clusterId: lineage,
       generation,
       mark,
-      founders,
+      initialMembers: founders,
       protocolVersion: PEER_PROTOCOL_VERSION,
       clusterName,
       version: this.#founded?.version ?? maxSupportedVersion,
@@ -320,7 +320,7 @@ export async function whoAnswers(
     clusterName: '',
     generation: 1,
     mark: '',
-    founders: [],
+    initialMembers: [],
     version: KNOWN_VERSION,
   };
   const request = { ...nobody, name, protocolVersion: PEER_PROTOCOL_VERSION };
@@ -385,7 +385,7 @@ export function describeDifference(
 }
 
 function toFounders(message: MeetMessage): ConfiguredMember[] {
-  return message.founders.map(({ name, id, peerAddress }) => ({
+  return message.initialMembers.map(({ name, id, peerAddress }) => ({
     id: asMemberId(id),
     name,
     peerAddress,
@@ -404,10 +404,10 @@ function describeFounders(
 }
 
 /** Whether the other side has heard the same of every one of these. */
-function agrees({ founders }: MeetMessage, met: ReadonlyMap<string, Met>): boolean {
+function agrees({ initialMembers }: MeetMessage, met: ReadonlyMap<string, Met>): boolean {
   return (
-    founders.length === met.size &&
-    founders.every(({ name, id, maxSupportedVersion }) => {
+    initialMembers.length === met.size &&
+    initialMembers.every(({ name, id, maxSupportedVersion }) => {
       const known = met.get(name);
       return (
         known !== undefined && known.id === id && known.maxSupportedVersion === maxSupportedVersion

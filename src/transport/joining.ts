@@ -165,8 +165,11 @@ export function answerJoin(
   const host = plainAddress(hostOf(from));
   const by =
     proof === undefined
-      ? { who: signature(name, [`ip:${host}`]), why: 'joins without a proof' }
-      : { who: signature('', [memberNamed(name)]), why: `joins from ${host}, proven by ${proof}` };
+      ? { actor: signature(name, [`ip:${host}`]), reason: 'joins without a proof' }
+      : {
+          actor: signature('', [memberNamed(name)]),
+          reason: `joins from ${host}, proven by ${proof}`,
+        };
   const joining = { action: 'join', member, by } as const;
   handler.changeMembers(joining, ASK_MS, ({ code, text, isSettled }) =>
     answer(null, { code: code ?? '', text, settled: isSettled }),

@@ -171,8 +171,8 @@ export class DamagedCluster {
     );
     const query = { type: 'get', path: '/' } as const;
     const consistency = 'session' as const;
-    const floor = 0 as never;
-    attachment.submit([{ type: 'read', id: 1, timeoutMs: 1_000, query, consistency, floor }]);
+    const minRevision = 0 as never;
+    attachment.submit([{ type: 'read', id: 1, timeoutMs: 1_000, query, consistency, minRevision }]);
     await this.pass(10);
     return answer;
   }

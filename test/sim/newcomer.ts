@@ -61,7 +61,7 @@ class Joining {
     network.hop(sim.id, asked.id).then(
       () =>
         asked.changeMembers(
-          { action: 'join', member, by: { who: 'member:r4', why: '' } },
+          { action: 'join', member, by: { actor: 'member:r4', reason: '' } },
           answered,
         ),
       () => {

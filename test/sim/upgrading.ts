@@ -2,7 +2,7 @@
 import type { MembershipAnswer } from '../../src/model/membership.js';
 import type { DamagedCluster } from './damage.js';
 
-export const BY = { who: 'ann', why: 'all is well' };
+export const BY = { actor: 'ann', reason: 'all is well' };
 
 /** Whoever is asked, the leader does it. */
 export async function askUpgrade(

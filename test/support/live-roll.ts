@@ -105,7 +105,7 @@ export class LiveRoll {
   }
 
   async #watch(): Promise<void> {
-    for await (const event of this.#watcher.roll(this.service)) {
+    for await (const event of this.#watcher.watchInstances(this.service)) {
       if (event.type === 'snapshot') for (const { id } of event.instances) this.#present.add(id);
       if (event.type === 'join') this.#present.add(event.instance.id);
       if ('instance' in event && event.instance.suspect) this.suspected.push(event.instance.id);

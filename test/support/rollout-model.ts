@@ -60,9 +60,9 @@ function drawService(scenario: Scenario, draw: Draw): Service {
     clientErrorRate,
   }));
   const user = { perSecond: perSecond * pick(0.001, 0.005, 0.02), newFrom: pick(...START.steps) };
-  if (scenario === '404 user') sources.push({ ...user, who: 0, ms, clientErrorRate: 1 });
+  if (scenario === '404 user') sources.push({ ...user, identityHash: 0, ms, clientErrorRate: 1 });
   if (scenario === '404 identity')
-    sources.push({ ...user, who: identities, ms, clientErrorRate: 1 });
+    sources.push({ ...user, identityHash: identities, ms, clientErrorRate: 1 });
   const isCold = scenario === 'cold start';
   return {
     scenario,
@@ -79,8 +79,8 @@ function rollOut(service: Service, draw: Draw): keyof Outcomes {
   const reports = [...before.values()];
   const recent = { ...totalsOf(reports).old, callers: reports.length };
   // Half of the services were split at 0 % before, which gives each identity a baseline.
-  const usual = initialBaseline(recent, draw() < 0.5 ? reports : []);
-  let rollout: Rollout | undefined = { ...START, usual };
+  const baseline = initialBaseline(recent, draw() < 0.5 ? reports : []);
+  let rollout: Rollout | undefined = { ...START, baseline };
   while (rollout !== undefined && !isOver(rollout)) rollout = runStep(rollout, service, draw);
   if (rollout === undefined) return 'blocked';
   return rollout.state === 'done' ? 'promoted' : 'rolledBack';
@@ -123,7 +123,7 @@ function addTraffic(
     };
     const known = reports.get(who) ?? { old: calls(0), new: calls(0) };
     reports.set(who, {
-      who,
+      identityHash: who,
       old: faredOf(known.old.times, old.times),
       new: faredOf(known.new.times, respond(toNew, behavior, draw).times),
     });

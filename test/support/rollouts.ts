@@ -37,7 +37,7 @@ export function calls(requests: number, results: Results = {}): Fared {
 
 /** Gives each report an identity of its own. */
 export function reportsOf(sides: readonly SideCalls[]): SplitReport[] {
-  return sides.map((each, i) => ({ who: i + 1, old: each.old, new: each.new }));
+  return sides.map((each, i) => ({ identityHash: i + 1, old: each.old, new: each.new }));
 }
 
 /** The baseline of a service of which only the totals are known. */
@@ -52,8 +52,8 @@ export const START: Rollout = {
   steps: [1, 5, 25, 100],
   everyMs: EVERY_MS,
   since: 1_700_000_000_000,
-  usual: baseline(10_000, { failures: 10 }),
+  baseline: baseline(10_000, { failures: 10 }),
   limits: DEFAULT_LIMITS,
   requiresVerify: false,
-  why: '',
+  reason: '',
 };

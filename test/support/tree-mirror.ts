@@ -64,10 +64,10 @@ export class TreeMirror {
     }
   }
 
-  #replace({ nodes, marked }: WatchEvent & { type: 'snapshot' }): void {
+  #replace({ nodes, resync }: WatchEvent & { type: 'snapshot' }): void {
     if (this.#isFilled) {
       this.resyncs++;
-      if (!marked) this.faults.push('started again without a mark');
+      if (!resync) this.faults.push('started again without a mark');
     }
     this.#isFilled = true;
     this.nodes.clear();

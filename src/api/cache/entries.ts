@@ -60,7 +60,7 @@ export class LiveService implements Content<RollSet> {
     const changed = this.#changed;
     if (this.#shown?.revision === revision && this.#shown.changed === changed) return this.#shown;
     const since = (after: number) => this.#since(after, changed);
-    this.#shown = { instances, settings, revision, changed, history: this.#history, since };
+    this.#shown = { instances, settings, revision, changed, clusterEpoch: this.#history, since };
     return this.#shown;
   }
 
@@ -142,7 +142,7 @@ export class LiveRoll implements Content<RollWhole> {
     if (this.#shown?.revision === revision) return this.#shown;
     const services = this.#shown?.changed === changed ? this.#shown.services : this.#inOrder();
     const splits = new Map(this.#splits);
-    this.#shown = { services, splits, revision, changed, history: this.#history };
+    this.#shown = { services, splits, revision, changed, clusterEpoch: this.#history };
     return this.#shown;
   }
 

@@ -456,10 +456,10 @@ async function explain(
   const whom = who === 'me' ? {} : { identities: [who] };
   const verdict = await client.admin.access.explain({ verb, path: asked.path, ...whom });
   if (isDataFormat(output)) return printObject(verdict, output);
-  const { isAllowed, why, mode: now } = verdict;
+  const { isAllowed, reason, mode: now } = verdict;
   if (!isAllowed) await hintToken(client, who);
   const effect = isAllowed || now === 'enforce' ? '' : ` (mode ${now}: ${WHAT_MODES_DO[now]})`;
-  printText(`${isAllowed ? 'yes' : 'no'}: ${why}${effect}`);
+  printText(`${isAllowed ? 'yes' : 'no'}: ${reason}${effect}`);
 }
 
 /** A name that is mistyped lacks every role. */

@@ -52,7 +52,7 @@ export function addBackup(program: Command): void {
       'replace the saved cluster of this name: its clients go on here, its old members stop for good',
     )
     .option('--keep-old-data', 'keep the old data of that folder, in a folder before-… in it')
-    .action(async (file: string, flags: Omit<RestoreFlags, 'who'>) =>
+    .action(async (file: string, flags: Omit<RestoreFlags, 'actor'>) =>
       (await import('../member/recover.js')).runRestore(file, { ...flags, ...byline({}) }),
     )
     .examples([
@@ -84,7 +84,7 @@ export function addRecover(program: Command): void {
     .option('--tls-cert <file>', 'certificate of a member, for the same question')
     .option('--tls-key <file>', 'the key of that certificate')
     .option('--tls-ca <file>', 'the CAs of the members')
-    .action(async (folders: readonly string[], flags: Omit<RecoverFlags, 'who'>) =>
+    .action(async (folders: readonly string[], flags: Omit<RecoverFlags, 'actor'>) =>
       (await import('../member/recover.js')).runRecover(folders, { ...flags, ...byline({}) }),
     )
     .examples([

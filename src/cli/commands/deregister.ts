@@ -151,7 +151,7 @@ function keepOff(client: Client, options: DeregisterOptions): Deed {
   const { reason } = options;
   return {
     done: `deregistered; its id is refused ${describeUntil(until, now)}`,
-    perform: ({ service, id }) => client.admin.takeOff(service, id, { reason, until }),
+    perform: ({ service, id }) => client.admin.block(service, id, { reason, until }),
   };
 }
 
@@ -229,8 +229,8 @@ async function standingOverride(client: Client, name: InstanceName): Promise<Ove
 }
 
 /** What comes of it is up to the instance. */
-function describeLift({ action, who, reason }: OverrideView): string {
-  const by = `${who || 'somebody'}${reason === '' ? '' : `: "${reason}"`}`;
+function describeLift({ action, actor, reason }: OverrideView): string {
+  const by = `${actor || 'somebody'}${reason === '' ? '' : `: "${reason}"`}`;
   return action === 'drain'
     ? `undrained; it was drained by ${by}`
     : `may register again; its id was refused by ${by}`;

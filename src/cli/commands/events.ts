@@ -88,8 +88,8 @@ function actColumns(now: number): readonly Column<AuditView>[] {
     { title: 'REVISION', value: (row) => String(row.revision), align: 'right' },
     { title: 'ACTION', value: (row) => row.action },
     { title: 'SUBJECT', value: subjectOf },
-    { title: 'WHO', value: (row) => row.who },
-    { title: 'WHY', value: (row) => row.why, isText: true },
+    { title: 'WHO', value: (row) => row.actor },
+    { title: 'WHY', value: (row) => row.reason, isText: true },
   ];
 }
 

@@ -15,7 +15,7 @@ const COLUMNS: readonly Column<NamespaceView>[] = [
   { title: 'SESSIONS', value: (row) => `${row.sessions}`, align: 'right' },
   {
     title: 'BYTES MAX',
-    value: ({ bytesMax }) => (bytesMax === 0 ? '' : describeSize(bytesMax)),
+    value: ({ maxBytes }) => (maxBytes === 0 ? '' : describeSize(maxBytes)),
     align: 'right',
   },
 ];

@@ -306,7 +306,7 @@ function overrideColumns(now: number): readonly Column<api.OverrideView>[] {
     { title: 'OVERRIDE', value: (row) => row.action },
     { title: 'ID', value: (row) => row.id },
     { title: 'STANDS', value: (row) => describeUntil(row.until, now) },
-    { title: 'WHO', value: (row) => row.who },
+    { title: 'WHO', value: (row) => row.actor },
     { title: 'REASON', value: (row) => row.reason },
   ];
 }

@@ -100,7 +100,7 @@ async function runWatch(command: Command, watch: Watch): Promise<void> {
     }
     const { output } = flags;
     const print = isDataFormat(output) ? dataPrinter(output) : textPrinter(service);
-    for await (const event of client.roll(service)) await print(event);
+    for await (const event of client.watchInstances(service)) await print(event);
   });
 }
 

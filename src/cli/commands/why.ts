@@ -183,12 +183,12 @@ function describeUnreachable({ instance }: CurrentInstance): string[] {
 }
 
 function describeOverride(override: OverrideView, now: number): string {
-  const { action, who, reason, until, revision } = override;
+  const { action, actor, reason, until, revision } = override;
   const does =
     action === 'drain'
       ? 'An operator drains it, whatever state it reports'
       : 'An operator keeps it from registering';
-  const by = `${who || 'unnamed'}${reason === '' ? '' : `, "${reason}"`}, revision ${revision}`;
+  const by = `${actor || 'unnamed'}${reason === '' ? '' : `, "${reason}"`}, revision ${revision}`;
   const lift = `undo it with \`rollcall undrain ${describeInstanceName(override)}\``;
   return `${does}, ${describeUntil(until, now)} (${by}); ${lift}.`;
 }
@@ -553,11 +553,11 @@ function isTokenLoss({ action, subject }: AuditView, before: readonly AuditView[
 }
 
 function describeLostTokens(lost: readonly AuditView[]): string {
-  const each = lost.map(({ subject, revision, who }) => {
+  const each = lost.map(({ subject, revision, actor }) => {
     const isRemoved = subject.endsWith(REMOVED);
     const token = isRemoved ? subject.slice(0, -REMOVED.length) : subject;
     const what = isRemoved ? 'was revoked' : 'was replaced or changed';
-    return `${token} ${what} (by ${who || 'unnamed'}, revision ${revision})`;
+    return `${token} ${what} (by ${actor || 'unnamed'}, revision ${revision})`;
   });
   return (
     `Perhaps it was refused for its token: while it was registered, ${each.join(', ')}. ` +

@@ -118,7 +118,7 @@ class Play {
     this.#servers.start();
     this.#caller.start();
     const logged = logRoll({
-      events: this.#client.roll(SERVICE, { signal: this.#signal }),
+      events: this.#client.watchInstances(SERVICE, { signal: this.#signal }),
       stepTime: (id, step, now) => this.#servers.stepTime(id, step, now),
       print: (line) => this.#screen.event(line),
     });

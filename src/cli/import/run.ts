@@ -349,7 +349,7 @@ function entering({ node, hasChildren, task }: NodeCopy): Change[] {
   const list = hasChildren && acl.length > 0 ? [...acl, MEANWHILE] : acl;
   const write: Change = (t) =>
     task === 'set' ? t.set(path, data) : t.create(path, data, { kind, ttlMs, acl: list });
-  return isCounted ? [write, (t) => t.raise(path, { version, createCount })] : [write];
+  return isCounted ? [write, (t) => t.advanceCounters(path, { version, createCount })] : [write];
 }
 
 /** Creating what is below it has counted too. */
@@ -357,7 +357,7 @@ function leaving({ node, fate, hasChildren, task, createCount: counted }: NodeCo
   const { path, createCount } = node;
   const isCounted = task === 'create' ? !hasChildren : counted >= createCount;
   if (fate === undefined || isCounted || createCount === 0) return [];
-  return [(t) => t.raise(path, { createCount })];
+  return [(t) => t.advanceCounters(path, { createCount })];
 }
 
 function isSameList(a: readonly AclEntry[], b: readonly AclEntry[]): boolean {

@@ -24,7 +24,7 @@ export interface RecoverFlags extends TrustFlags {
   readonly to: string;
   readonly acceptDataLoss?: true;
   /** For the audit. */
-  readonly who: string;
+  readonly actor: string;
 }
 
 interface Row {
@@ -35,12 +35,12 @@ interface Row {
 
 export async function runRecover(folders: readonly string[], flags: RecoverFlags): Promise<void> {
   const [out, isDryRun] = [resolve(flags.to), flags.acceptDataLoss !== true];
-  const { who } = flags;
+  const { actor } = flags;
   const clock = { wallMs: () => Date.now() };
   const trust = await readTrust(flags).catch((error) => {
     throw failure(error, out);
   });
-  const options = { folders, out, isDryRun, who, clock, trust };
+  const options = { folders, out, isDryRun, who: actor, clock, trust };
   const recovery = await recoverCluster(options).catch((error) => {
     throw failure(error, out);
   });
@@ -151,16 +151,24 @@ export interface RestoreFlags {
   readonly replace?: string;
   readonly keepOldData?: true;
   /** For the audit. */
-  readonly who: string;
+  readonly actor: string;
 }
 
 export async function runRestore(file: string, flags: RestoreFlags): Promise<void> {
-  const { to, name, replace: replaces, who } = flags;
+  const { to, name, replace: replaces, actor } = flags;
   const wrong = name === undefined ? undefined : memberNameProblem(name);
   if (wrong !== undefined) throw new UsageError(wrong, 'it is the one in `serve --name`');
   const [source, out] = [file === STANDARD ? file : resolve(file), resolve(to)];
   const clock = { wallMs: () => Date.now() };
-  const terms = { file: source, out, name, replaces, who, clock, setsAside: flags.keepOldData };
+  const terms = {
+    file: source,
+    out,
+    name,
+    replaces,
+    who: actor,
+    clock,
+    setsAside: flags.keepOldData,
+  };
   const restored = await restoreBackup(terms).catch((error) => {
     throw isRollcallError(error) ? backupFailure(error) : folderFailure(error, out);
   });

@@ -40,9 +40,9 @@ interface Plan {
 export async function begin(client: Client, service: string, plan: Plan): Promise<void> {
   const served = await readServed(client, service);
   const { version, steps, everyMs, limits = DEFAULT_LIMITS, requiresVerify = false } = plan;
-  const usual = await readBaseline(client, served, version);
-  const stored = { steps, everyMs, usual, limits, requiresVerify };
-  const first = { ...stored, state: 'running', since: Date.now(), why: '' } as const;
+  const baseline = await readBaseline(client, served, version);
+  const stored = { steps, everyMs, baseline, limits, requiresVerify };
+  const first = { ...stored, state: 'running', since: Date.now(), reason: '' } as const;
   const change = (settings: Settings): Settings => {
     const present = rolloutOf(settings);
     if (present !== undefined && !isOver(present)) {
@@ -63,7 +63,7 @@ async function readBaseline(client: Client, served: Served, version: string): Pr
   // Under the split of an earlier version, both sides are old versions now.
   const isSame = split !== undefined && nameOf(split) === version;
   const before = reports.map((report) => ({
-    who: report.who,
+    identityHash: report.identityHash,
     old: isSame ? report.old : faredOf(report.old.times, report.new.times),
   }));
   return initialBaseline(services[0], before);
@@ -242,6 +242,6 @@ async function look(
   if (next.state !== 'returned' && (await instances()).length === 0) return undefined;
   const { policy, minimumHealthy, fields, version } = settings;
   const after = { policy, minimumHealthy, fields: { ...fields, ...rolloutFields(next) } };
-  await client.admin.setService(service, after, { version, reason: next.why || 'rollout' });
+  await client.admin.setService(service, after, { version, reason: next.reason || 'rollout' });
   return isOver(next) ? { rollout: next } : undefined;
 }

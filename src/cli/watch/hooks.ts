@@ -287,9 +287,15 @@ async function post(url: string, notice: Notice, timeoutMs: number) {
 }
 
 /** Several changes may share a revision, and two clusters have the same ones; the key tells them apart. */
-function headersOf({ type, service, instance, revision, history }: Notice): Record<string, string> {
+function headersOf({
+  type,
+  service,
+  instance,
+  revision,
+  clusterEpoch,
+}: Notice): Record<string, string> {
   const what = instance === undefined ? type : `${type}/${instance.id}`;
-  const whose = history === undefined ? '' : `/${history}`;
+  const whose = clusterEpoch === undefined ? '' : `/${clusterEpoch}`;
   return {
     'content-type': 'application/json',
     'user-agent': 'rollcall-watch',
@@ -306,14 +312,14 @@ function describeProblem(error: unknown, timeoutMs: number): string {
 }
 
 /** What it needs of a client. */
-export type Roll = Pick<Client, 'roll' | 'instances'>;
+export type Roll = Pick<Client, 'watchInstances' | 'instances'>;
 
 type Movement = InstanceEvent & { readonly type: 'snapshot' | 'join' | 'change' | 'leave' };
 
 export interface Change {
   readonly event: Movement;
   /** Whose its revision is. */
-  readonly history?: string | undefined;
+  readonly clusterEpoch?: string | undefined;
   /** After it, in the order of joining. */
   readonly instances: readonly Instance[];
 }
@@ -336,28 +342,28 @@ export async function* changesOf(
 ): AsyncGenerator<Change, void, undefined> {
   let list = new RollList();
   let known = NOTHING_KNOWN;
-  let history: string | undefined;
-  for await (const event of client.roll(service, { signal })) {
+  let clusterEpoch: string | undefined;
+  for await (const event of client.watchInstances(service, { signal })) {
     if (!isMovement(event)) continue;
-    const isElsewhere = event.type === 'snapshot' && event.history !== history;
+    const isElsewhere = event.type === 'snapshot' && event.clusterEpoch !== clusterEpoch;
     // Of revisions of another history nothing is known.
     if (isElsewhere) known = NOTHING_KNOWN;
     if (event.revision <= known) continue;
-    const afterMs = isElsewhere && event.marked ? REGISTER_AGAIN_MS : 0;
+    const afterMs = isElsewhere && event.resync ? REGISTER_AGAIN_MS : 0;
     const sure = await confirmed(client, { service, event, afterMs }, signal);
     if (sure === undefined) return;
     // What a later read has shown already is not shown again.
     if (sure !== event) known = sure.revision;
-    if (sure.type === 'snapshot') history = sure.history;
+    if (sure.type === 'snapshot') clusterEpoch = sure.clusterEpoch;
     list = after(list, sure);
-    yield { event: sure, history, instances: list.instances };
+    yield { event: sure, clusterEpoch, instances: list.instances };
   }
 }
 
 /** Differences that were worked out after a gap are left to the list that follows them. */
 function isMovement(event: InstanceEvent): event is Movement {
   if (event.type === 'stale' || event.type === 'live') return false;
-  return event.type === 'snapshot' || !event.marked;
+  return event.type === 'snapshot' || !event.resync;
 }
 
 interface Doubted {
@@ -376,9 +382,9 @@ async function confirmed(
   await sleep(afterMs, undefined, { signal }).catch(() => {});
   for (let isFirst = true; !signal.aborted; isFirst = false) {
     try {
-      const { instances, revision, history } = await client.instances(service, { signal });
-      const isLater = history !== event.history || revision >= event.revision;
-      if (isLater) return { ...event, instances, revision, history };
+      const { instances, revision, clusterEpoch } = await client.instances(service, { signal });
+      const isLater = clusterEpoch !== event.clusterEpoch || revision >= event.revision;
+      if (isLater) return { ...event, instances, revision, clusterEpoch };
     } catch (error) {
       if (signal.aborted) return undefined;
       if (!isRollcallError(error) || !error.retryable) throw error;
@@ -410,9 +416,9 @@ export interface Notice {
   readonly revision: number;
   readonly service: string;
   /** Whose the revision is: of two histories they are never to be compared. */
-  readonly history?: string;
+  readonly clusterEpoch?: string;
   /** Present after a gap in which changes may have been missed. */
-  readonly marked?: true;
+  readonly resync?: true;
   readonly instance?: InstanceRow;
   readonly reason?: string;
   /** After it, in the order of joining, whatever their state. */
@@ -422,15 +428,15 @@ export interface Notice {
 }
 
 export function noticeOf(service: string, change: RoutedChange): Notice {
-  const { event, history, instances, split } = change;
-  const { type, revision, marked } = event;
+  const { event, clusterEpoch, instances, split } = change;
+  const { type, revision, resync } = event;
   return {
     type,
     time: new Date(event.time).toISOString(),
     revision,
     service,
-    ...(history ? { history } : {}),
-    ...(marked ? { marked } : {}),
+    ...(clusterEpoch ? { clusterEpoch } : {}),
+    ...(resync ? { resync } : {}),
     ...('instance' in event ? { instance: instanceRow(event.instance) } : {}),
     ...(event.type === 'leave' ? { reason: event.reason } : {}),
     instances: instances.map(instanceRow),
@@ -440,8 +446,8 @@ export function noticeOf(service: string, change: RoutedChange): Notice {
 
 /** Of several changes only the outcome counts. */
 export function mergedNotice(service: string, latest: RoutedChange): Notice {
-  const { time, revision, history, instances, urls } = noticeOf(service, latest);
-  const whose = history === undefined ? {} : { history };
+  const { time, revision, clusterEpoch, instances, urls } = noticeOf(service, latest);
+  const whose = clusterEpoch === undefined ? {} : { clusterEpoch };
   return { type: 'changes', time, revision, service, ...whose, instances, urls };
 }
 

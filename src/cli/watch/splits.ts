@@ -11,7 +11,7 @@ export interface SplitChange {
     readonly type: 'split';
     readonly time: number;
     readonly revision: number;
-    readonly marked?: false;
+    readonly resync?: false;
     readonly more?: false;
   };
   /** Undefined: the service has none. */

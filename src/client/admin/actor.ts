@@ -1,10 +1,10 @@
 /** Who acts. Apart from the calls, so that the help of commands that need it loads no protobuf. */
 import { hostname, userInfo } from 'node:os';
-import type { By } from '../types.js';
+import type { AuditInfo } from '../types.js';
 
 /** What every act says for the audit. */
 export interface Signed {
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
 }
 
@@ -12,8 +12,8 @@ export interface Signed {
 let known: string | undefined;
 
 /** Who acts, when nobody says: the user and the host of this process. */
-export function byline({ who, reason = '' }: By): Signed {
-  return { who: who ?? ownName(), reason };
+export function byline({ actor, reason = '' }: AuditInfo): Signed {
+  return { actor: actor ?? ownName(), reason };
 }
 
 function ownName(): string {

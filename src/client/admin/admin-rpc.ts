@@ -7,7 +7,7 @@ import type { Method, Outgoing } from '../../rpc/message-types.js';
 import { plainOf } from '../../rpc/schema.js';
 import { ofAnotherHistory, type ReadTerms, readTerms, type Seen } from '../core/operation.js';
 import { type Answered, UnaryCalls, type UnaryOptions } from '../core/unary.js';
-import type { By, CallOptions, MemberCallOptions } from '../types.js';
+import type { AuditInfo, CallOptions, MemberCallOptions } from '../types.js';
 import { byline, type Signed } from './actor.js';
 
 export class Questions extends UnaryCalls {
@@ -46,7 +46,7 @@ export class Questions extends UnaryCalls {
   act<Request extends Signed, Response extends object>(
     method: Method<Request, Response>,
     request: Outgoing<Omit<Request, keyof Signed>>,
-    options: CallOptions & By,
+    options: CallOptions & AuditInfo,
     kind: 'repeatable' | 'once' = 'repeatable',
   ): Promise<Response> {
     const signed = { ...(request as object), ...byline(options) } as Outgoing<Request>;

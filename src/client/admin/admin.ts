@@ -121,7 +121,7 @@ const ofSuspects: CallsOf<'suspects' | 'dropSuspects'> = (questions) => ({
   },
 });
 
-type OfOverrides = 'drain' | 'takeOff' | 'undrain' | 'overrides' | 'previewRegister';
+type OfOverrides = 'drain' | 'block' | 'undrain' | 'overrides' | 'previewRegister';
 
 const ofOverrides: CallsOf<OfOverrides> = (questions) => {
   const override =
@@ -133,7 +133,7 @@ const ofOverrides: CallsOf<OfOverrides> = (questions) => {
     };
   return {
     drain: override('drain'),
-    takeOff: override('deregister'),
+    block: override('deregister'),
     async undrain(service, id, options = {}) {
       checkOptions('admin act', options);
       const request = { service, id };
@@ -161,7 +161,7 @@ const ofOverrides: CallsOf<OfOverrides> = (questions) => {
   };
 };
 
-const ofThePast: CallsOf<'departures' | 'audit' | 'forget'> = (questions) => ({
+const ofThePast: CallsOf<'departures' | 'audit' | 'purgeHistory'> = (questions) => ({
   async departures(service, options = {}) {
     checkOptions('departures', options);
     const request = { service, id: options.id, ...questions.terms(options) };
@@ -173,8 +173,8 @@ const ofThePast: CallsOf<'departures' | 'audit' | 'forget'> = (questions) => ({
     checkOptions('audit', options);
     return reader((over) => readAudit(questions, { ...options, signal: over }), options.signal);
   },
-  async forget(path, options = {}) {
-    checkOptions('forget', options);
+  async purgeHistory(path, options = {}) {
+    checkOptions('purgeHistory', options);
     return questions.act(
       services.Tree.PurgeHistory,
       { path, value: options.value },
@@ -214,8 +214,8 @@ const ofQuotas: CallsOf<'quotas' | 'setQuota'> = (questions) => ({
     checkObject('limits', limits);
     checkOptions('limits of setQuota', limits);
     checkOptions('admin act', options);
-    const { nodesMax, bytesMax } = limits;
-    const request = { path, nodesMax, bytesMax };
+    const { maxNodes, maxBytes } = limits;
+    const request = { path, maxNodes, maxBytes };
     return (await questions.act(services.Tree.SetQuota, request, options)).revision;
   },
 });
@@ -299,7 +299,7 @@ function overrideView({ service, id, override }: wire.OverrideOf): api.OverrideV
   return { service, id, ...overrideFrom(override ?? NO_OVERRIDE) };
 }
 
-const NO_OVERRIDE: wire.Override = { action: '', who: '', reason: '', until: 0, revision: 0 };
+const NO_OVERRIDE: wire.Override = { action: '', actor: '', reason: '', until: 0, revision: 0 };
 
 /** It asks the others first. */
 const CALLS_MS_MAX = 2_000;
@@ -322,7 +322,7 @@ export async function readCalls(
     minutes: found.minutes.map((row) => {
       return { time: row.time, ...figuresFrom(row), callers: row.callers };
     }),
-    silent: found.silent,
+    unreachableMembers: found.unreachableMembers,
     split: found.split,
     reports: found.reports.map(splitReportFrom),
     deniedReports: found.deniedReports,
@@ -362,8 +362,8 @@ function diagnosisCalls(questions: Questions): api.Diagnosis {
       const terms = { ...options, memberMsMax: WALK_MS_MAX };
       return questions.read(services.Cluster.LargestNodes, { count: options.count }, terms);
     },
-    async examine(options = {}) {
-      checkOptions('examine', options);
+    async diagnose(options = {}) {
+      checkOptions('diagnose', options);
       return examinationFrom(await questions.read(services.Cluster.Diagnose, {}, options));
     },
   };
@@ -390,9 +390,9 @@ function examinationFrom(found: wire.DiagnoseResponse): api.MemberDiagnostics {
       freeBytes: found.diskFreeBytes,
       totalBytes: found.diskBytes,
       writesMs: found.writesMs,
-      problem: found.writeError,
+      error: found.writeError,
     },
-    ways: found.ways as readonly api.Way[],
+    peerProbes: found.peerProbes as readonly api.PeerProbe[],
     certificateError: found.certificateError,
   };
 }

@@ -1,7 +1,7 @@
 /** Who may do what, as operators see and change it. Types only. */
 import type { AccessRule, ServiceLoss as Loss } from '../../gen/index.js';
 import type { AccessMode, RuleKind, Verb } from '../../model/access.js';
-import type { By, CallOptions, RevisionNumber } from './tree.js';
+import type { AuditInfo, CallOptions, RevisionNumber } from './tree.js';
 
 export type { AccessMode, RuleKind, Verb } from '../../model/access.js';
 
@@ -15,7 +15,7 @@ export interface AccessRuleView extends Omit<AccessRule, 'hash' | 'previousExpir
 export interface AccessDecision {
   readonly isAllowed: boolean;
   /** The rule that allows it, or the grant that would. */
-  readonly why: string;
+  readonly reason: string;
   /** Requests are refused only in mode `enforce`. */
   readonly mode: AccessMode;
   /** The identities that the question was about. */
@@ -38,7 +38,7 @@ export interface RuleChange {
 export type ServiceLoss = Loss;
 
 /** How rules are changed. What does harm that is not accepted here is refused with CONFIRMATION_REQUIRED. */
-export interface RuleOptions extends CallOptions, By {
+export interface RuleOptions extends CallOptions, AuditInfo {
   /** More than 30 % of the instances of a service may leave the roll: `preview` says which. */
   readonly allowDeregistrations?: boolean | undefined;
 }

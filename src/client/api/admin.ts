@@ -6,7 +6,7 @@ import type { MemberAction } from '../../model/membership.js';
 import type { Override } from '../../model/node.js';
 import type { AccessAdmin } from './access.js';
 import type { Diagnosis } from './diagnosis.js';
-import type { By, CallOptions, RevisionNumber, TreeDeleteResult } from './tree.js';
+import type { AuditInfo, CallOptions, RevisionNumber, TreeDeleteResult } from './tree.js';
 
 /** A session of the cluster, whoever holds it. */
 export interface SessionSummary extends Omit<wire.SessionInfo, 'session'> {
@@ -81,14 +81,14 @@ export interface Admin {
   /** For clients in the default one, like its changes. */
   namespaces(options?: CallOptions): Promise<readonly NamespaceView[]>;
   /** NODE_EXISTS when there is one. */
-  createNamespace(name: string, options?: CallOptions & By): Promise<RevisionNumber>;
+  createNamespace(name: string, options?: CallOptions & AuditInfo): Promise<RevisionNumber>;
   /**
    * With its rules and quotas. NOT_EMPTY while somebody has a session in it, or while it has nodes, unless they are to go
    * with it (`recursive`).
    */
   removeNamespace(
     name: string,
-    options?: CallOptions & By & { readonly recursive?: boolean | undefined },
+    options?: CallOptions & AuditInfo & { readonly recursive?: boolean | undefined },
   ): Promise<RevisionNumber>;
 
   /** All sessions, oldest first; fetched in pages while they are read. */
@@ -96,22 +96,22 @@ export interface Admin {
   /** undefined: there is no such session. */
   session(id: number, options?: CallOptions): Promise<SessionDetails | undefined>;
   /** Ends a session and removes its nodes at one revision. SESSION_EXPIRED when there is none. */
-  revokeSession(id: number, options?: CallOptions & By): Promise<TreeDeleteResult>;
+  revokeSession(id: number, options?: CallOptions & AuditInfo): Promise<TreeDeleteResult>;
 
   service(service: string, options?: CallOptions): Promise<ServiceDetails>;
   /** Replaces the settings. With `version`: only if they have that version (0: never set), else BAD_VERSION. */
   setService(
     service: string,
     settings: ServiceSettingsInput,
-    options?: CallOptions & By & { readonly version?: number | undefined },
+    options?: CallOptions & AuditInfo & { readonly version?: number | undefined },
   ): Promise<ServiceSettingsView>;
 
   /** Marks an instance as DRAINING, whatever state it reports, until `undrain` or `until`. */
   drain(service: string, id: string, options?: OverrideOptions): Promise<RevisionNumber>;
   /** Deregisters an instance, and refuses its id until `undrain` or `until`. */
-  takeOff(service: string, id: string, options?: OverrideOptions): Promise<RevisionNumber>;
-  /** Undoes `drain` and `takeOff`. */
-  undrain(service: string, id: string, options?: CallOptions & By): Promise<RevisionNumber>;
+  block(service: string, id: string, options?: OverrideOptions): Promise<RevisionNumber>;
+  /** Undoes `drain` and `block`. */
+  undrain(service: string, id: string, options?: CallOptions & AuditInfo): Promise<RevisionNumber>;
   /** The instances of a service that timed out and are remembered, served or not, sorted by id. */
   suspects(service: string, options?: CallOptions): Promise<readonly RememberedSuspect[]>;
   /**
@@ -120,7 +120,7 @@ export interface Admin {
    */
   dropSuspects(
     service: string,
-    options?: CallOptions & By,
+    options?: CallOptions & AuditInfo,
   ): Promise<{ readonly revision: RevisionNumber; readonly instances: number }>;
   /** What would come of a registration, for which nothing is changed. Rejects as `register` would: ID_IN_USE, DENIED and so on. */
   previewRegister(
@@ -159,15 +159,15 @@ export interface Admin {
   /** Sets the limits of a subtree. Without limits, or with both 0, the quota is removed. */
   setQuota(
     path: string,
-    limits: { readonly nodesMax?: number | undefined; readonly bytesMax?: number | undefined },
-    options?: CallOptions & By,
+    limits: { readonly maxNodes?: number | undefined; readonly maxBytes?: number | undefined },
+    options?: CallOptions & AuditInfo,
   ): Promise<RevisionNumber>;
 
   /**
    * Erases what stood at a path before, such as a secret; what stands there stays. NO_NODE when there is no such value. Logs of
    * members keep it for a while, and backups for as long as they are kept.
    */
-  forget(path: string, options?: ForgetOptions): Promise<ForgetResult>;
+  purgeHistory(path: string, options?: PurgeHistoryOptions): Promise<PurgeHistoryResult>;
 }
 
 /** Options of `audit`. */
@@ -176,17 +176,17 @@ export interface AuditOptions extends CallOptions {
   readonly values?: boolean | undefined;
 }
 
-/** Options of `forget`. */
-export interface ForgetOptions extends CallOptions, By {
+/** Options of `purgeHistory`. */
+export interface PurgeHistoryOptions extends CallOptions, AuditInfo {
   /** Revision of the value to erase. Default: all of them. */
   readonly value?: RevisionNumber | undefined;
 }
 
-/** What `forget` did. */
-export type ForgetResult = wire.PurgeHistoryResponse;
+/** What `purgeHistory` did. */
+export type PurgeHistoryResult = wire.PurgeHistoryResponse;
 
 /** While another change of the members is under way, this one is tried again until `timeoutMs`. */
-export interface ChangeMemberOptions extends CallOptions, By {
+export interface ChangeMemberOptions extends CallOptions, AuditInfo {
   /** Only tells what would happen. */
   readonly dryRun?: boolean | undefined;
 }
@@ -197,8 +197,8 @@ export interface UpgradeOptions extends ChangeMemberOptions {
   readonly auto?: boolean | undefined;
 }
 
-/** Options of `drain` and `takeOff`. */
-export interface OverrideOptions extends CallOptions, By {
+/** Options of `drain` and `block`. */
+export interface OverrideOptions extends CallOptions, AuditInfo {
   /** When it expires, milliseconds since 1970. Default: when `undrain` is called. */
   readonly until?: number | undefined;
 }

@@ -124,7 +124,7 @@ export interface InstanceHealth {
   /** Peak-sensitive moving average, NaN before the first answer. */
   readonly latencyMs: number;
   /** Part of its weight that counts, 0…1: below 1 during slow start. */
-  readonly warmth: number;
+  readonly slowStartFactor: number;
 }
 
 /** An instance was ejected or used again, or a breaker changed. */

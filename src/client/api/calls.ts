@@ -58,7 +58,7 @@ export interface Calls {
   /** Of that service, oldest first; those without calls are left out. */
   readonly minutes: readonly MinuteCalls[];
   /** Names of members that did not answer: what their callers said is missing. */
-  readonly silent: readonly string[];
+  readonly unreachableMembers: readonly string[];
   /** Of the service that was asked for, if it is split: the seed and the weight of its split, as `x7f3/5`. Empty: it is not. */
   readonly split: string;
   /** What was reported since they were last changed, of both versions. */

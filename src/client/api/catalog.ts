@@ -88,7 +88,7 @@ export interface Registration extends AsyncDisposable {
   /** Why it is REPLACED, DEREGISTERED or FAILED. */
   readonly reason: RollcallError | undefined;
   /** Why it is not let back on the roll now; it goes on asking. */
-  readonly problem: RollcallError | undefined;
+  readonly error: RollcallError | undefined;
   /** Aborts when the registration has ended, whatever the cause. */
   readonly signal: AbortSignal;
   states(options?: { readonly signal?: AbortSignal | undefined }): AsyncIterable<RegistrationState>;
@@ -120,10 +120,10 @@ export interface InstanceList {
   readonly instances: readonly Instance[];
   readonly revision: RevisionNumber;
   /** Changes when another cluster took the place of the former one, or when the cluster was recovered. */
-  readonly history?: ClusterEpoch | undefined;
+  readonly clusterEpoch?: ClusterEpoch | undefined;
 }
 
-/** Options of `roll`. */
+/** Options of `watchInstances`. */
 export interface WatchInstancesOptions {
   readonly filter?: InstanceFilter | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -146,19 +146,19 @@ export type InstanceEvent =
   | (InstanceEventBase & {
       readonly type: 'snapshot';
       readonly instances: readonly Instance[];
-      readonly marked: boolean;
-      readonly history?: ClusterEpoch | undefined;
+      readonly resync: boolean;
+      readonly clusterEpoch?: ClusterEpoch | undefined;
     })
   | (InstanceEventBase & {
       readonly type: 'join' | 'change';
       readonly instance: Instance;
-      readonly marked: boolean;
+      readonly resync: boolean;
     })
   | (InstanceEventBase & {
       readonly type: 'leave';
       readonly instance: Instance;
       readonly reason: InstanceLeaveReason;
-      readonly marked: boolean;
+      readonly resync: boolean;
     })
   | (InstanceEventBase & { readonly type: 'stale'; readonly ageMs: number })
   | (InstanceEventBase & { readonly type: 'live' });
@@ -167,7 +167,7 @@ export type InstanceEvent =
 export interface InstanceSet extends InstanceList {
   readonly state: DiscoveryState;
   /** Why this client may not read the service now. The view goes on asking, and keeps the list that it has. */
-  readonly problem?: RollcallError | undefined;
+  readonly error?: RollcallError | undefined;
 }
 
 /** Options of `discover`. */
@@ -206,7 +206,7 @@ export interface AcquireOptions extends PickOptions {
 export type { CallResult };
 
 /** A pick that counts as a request under way until it is reported or disposed. */
-export interface Picked extends Disposable {
+export interface PickHandle extends Disposable {
   readonly instance: Instance;
   /** Says how the request went, and ends it. `latencyMs`: default the time since `acquire`. */
   report(result: CallResult, latencyMs?: number): void;
@@ -282,7 +282,7 @@ export interface Discovery extends AsyncIterable<InstanceSet>, AsyncDisposable {
    * Picks an instance for a request that the caller makes itself and reports. Throws NO_INSTANCE when none is UP,
    * OVERLOADED when all are at their limits or excluded by breakers, or when the retry budget is used up.
    */
-  acquire(options?: AcquireOptions): Picked;
+  acquire(options?: AcquireOptions): PickHandle;
   /**
    * Leaves an instance out until the handle is disposed: for a caller that keeps connections of its own and cannot have one
    * to it. When too few others are left it is picked all the same.

@@ -5,7 +5,7 @@ import type { Calls, CallsOptions } from './calls.js';
 import type * as roll from './catalog.js';
 import type { ClientDescription, ClientState, SessionState } from './describe.js';
 import type { Election, Lock, Semaphore, SemaphoreOptions } from './locks.js';
-import type { By, CallOptions, DeleteResult, MemberCallOptions, Tree } from './tree.js';
+import type { AuditInfo, CallOptions, DeleteResult, MemberCallOptions, Tree } from './tree.js';
 import type { Value, ValueOptions } from './value.js';
 
 /** Options of `connect`. Each has a default that fits most programs. */
@@ -104,13 +104,13 @@ export interface Client extends Tree, AsyncDisposable {
     options?: roll.RegisterOptions,
   ): Promise<roll.Registration>;
   /**
-   * Removes the registration of an id, or only the one with `incarnation`. With `who` it is recorded in the audit as
+   * Removes the registration of an id, or only the one with `incarnation`. With `actor` it is recorded in the audit as
    * an operator's act.
    */
   deregister(
     service: string,
     id: string,
-    options?: CallOptions & By & { readonly incarnation?: number | undefined },
+    options?: CallOptions & AuditInfo & { readonly incarnation?: number | undefined },
   ): Promise<DeleteResult>;
   discover(service: string, options?: roll.DiscoverOptions): roll.Discovery;
   /**
@@ -119,7 +119,10 @@ export interface Client extends Tree, AsyncDisposable {
    */
   calls(service?: string, options?: CallsOptions): Promise<Calls>;
   /** Every join, change and leave, in the order of their revisions. */
-  roll(service: string, options?: roll.WatchInstancesOptions): AsyncIterable<roll.InstanceEvent>;
+  watchInstances(
+    service: string,
+    options?: roll.WatchInstancesOptions,
+  ): AsyncIterable<roll.InstanceEvent>;
 
   /** The text of a node, kept current: configuration that changes while the program runs. */
   value(path: string): Value<string>;

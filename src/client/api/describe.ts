@@ -13,7 +13,7 @@ export interface ClientDescription {
   /** The highest revision seen. */
   readonly revision: number;
   /** The history that this revision belongs to: it changes when the cluster is replaced or recovered. */
-  readonly history: string;
+  readonly clusterEpoch: string;
   readonly sessions: readonly SessionDescription[];
   readonly registrations: readonly RegistrationDescription[];
   readonly discoveries: readonly DiscoveryDescription[];

@@ -6,15 +6,20 @@ import type { Caller, CallerState } from '../../model/subscribers.js';
 import type { MemberCallOptions } from './tree.js';
 
 export type {
+  AttributeName,
   BulkChangeEvent,
+  BulkChangeKind,
   ClusterEvent,
+  CommonAttribute,
   LeaderEvent,
   LogLineEvent,
-  Movement,
-  Share,
-  Trait,
 } from '../../model/cluster-events.js';
-export type { LargeNode, MemberDiagnostics, SlowRequest, Way } from '../../model/diagnostics.js';
+export type {
+  LargeNode,
+  MemberDiagnostics,
+  PeerProbe,
+  SlowRequest,
+} from '../../model/diagnostics.js';
 export type { Caller, CallerState } from '../../model/subscribers.js';
 
 /** Of requests that took long. */
@@ -74,5 +79,5 @@ export interface Diagnosis {
   /** The member walks over the whole tree, which takes it a second for a million nodes. */
   largestNodes(options?: LargestNodesOptions): Promise<LargestNodes>;
   /** Its process, its machine and its way to the other members. It writes a little to its disk, and takes up to two seconds. */
-  examine(options?: MemberCallOptions): Promise<MemberDiagnostics>;
+  diagnose(options?: MemberCallOptions): Promise<MemberDiagnostics>;
 }

@@ -39,7 +39,7 @@ export interface HeldLock extends AsyncDisposable {
 export interface Lock {
   readonly path: string;
   /** Why those who wait for it are not let back in line now; they go on asking. */
-  readonly problem: RollcallError | undefined;
+  readonly error: RollcallError | undefined;
   /** DENIED when it may not stand in line at all. */
   acquire(options?: LockOptions): Promise<HeldLock>;
   /** Runs `fn` while the lock is held, and releases it afterwards, also when `fn` throws. */
@@ -60,7 +60,7 @@ export interface Semaphore {
   readonly path: string;
   readonly limit: number;
   /** Why those who wait for it are not let back in line now; they go on asking. */
-  readonly problem: RollcallError | undefined;
+  readonly error: RollcallError | undefined;
   /** DENIED when it may not stand in line at all; INVALID_ARGUMENT when others use the path with another limit. */
   acquire(options?: LockOptions): Promise<Permit>;
   /** Runs `fn` while it has a place, and gives that back afterwards, also when `fn` throws. */
@@ -84,7 +84,7 @@ export interface Leadership extends AsyncDisposable {
 }
 
 /** What `run` gives to its function: leadership ends with that function, so it cannot be resigned. */
-export type Led = Omit<Leadership, 'resign' | typeof Symbol.asyncDispose>;
+export type LeaderContext = Omit<Leadership, 'resign' | typeof Symbol.asyncDispose>;
 
 /** Options of `run` of an election. */
 export interface ElectionRunOptions {
@@ -104,14 +104,14 @@ export interface Leader {
 export interface Election {
   readonly path: string;
   /** Why `run`, `observe`, and who has stood in line before are not let in now; they go on asking. */
-  readonly problem: RollcallError | undefined;
+  readonly error: RollcallError | undefined;
   /** Resolves when elected. DENIED when it may not stand in line at all. */
   campaign(value: Bytes, options?: LockOptions): Promise<Leadership>;
   /**
    * Runs `fn` when elected. When leadership is lost the signal of `fn` aborts: end then, and `run` takes part in the
    * election again. When `fn` ends while it leads, `run` resigns and ends with its result or error.
    */
-  run<T>(fn: (led: Led) => Promise<T>, options?: ElectionRunOptions): Promise<T>;
+  run<T>(fn: (led: LeaderContext) => Promise<T>, options?: ElectionRunOptions): Promise<T>;
   /** undefined: nobody leads. */
   leader(options?: CallOptions): Promise<Leader | undefined>;
   /** The present leader, then every change; undefined while there is none. */

@@ -77,9 +77,9 @@ export interface VersionOptions extends CallOptions {
 }
 
 /** Options of `delete`. */
-export interface DeleteOptions extends VersionOptions, By {
+export interface DeleteOptions extends VersionOptions, AuditInfo {
   /** For the history of what goes. Default: nobody says. */
-  readonly who?: string | undefined;
+  readonly actor?: string | undefined;
   /** Deletes everything below it too, at one revision. Cannot be combined with `version`. */
   readonly recursive?: boolean | undefined;
 }
@@ -119,9 +119,9 @@ export type NodeVersion = Past;
 export type Replacement = End;
 
 /** Options of `transact`. */
-export interface TransactOptions extends CallOptions, By {
+export interface TransactOptions extends CallOptions, AuditInfo {
   /** For the history of the values that it ends and writes. Default: nobody says. */
-  readonly who?: string | undefined;
+  readonly actor?: string | undefined;
 }
 
 /** All stated conditions must hold. */
@@ -139,7 +139,7 @@ export interface GuardConditions {
 }
 
 /** What a node counted elsewhere, as in its `stat`. */
-export interface RaisedNumbers {
+export interface NodeCounters {
   /** Changes of the data. */
   readonly version?: number | undefined;
   /** Creates below it, ever: the next number of a sequential name. At most ten digits. */
@@ -157,7 +157,7 @@ export interface Transaction {
   set(path: string, data: Bytes | null, options?: Pick<VersionOptions, 'version'>): this;
   delete(path: string, options?: Pick<VersionOptions, 'version'>): this;
   /** For nodes copied from another cluster: raises these numbers of a node; it never lowers one. */
-  raise(path: string, numbers: RaisedNumbers): this;
+  advanceCounters(path: string, numbers: NodeCounters): this;
 }
 
 /** What one operation of a transaction did. */
@@ -219,13 +219,13 @@ export type TreeChange = NodeChange;
 
 /** What a watch tells: what is there, what changed, and whether that is all. */
 export type WatchEvent =
-  /** `marked`: it replaces what was missed. */
+  /** `resync`: it replaces what was missed. */
   | {
       readonly type: 'snapshot';
       readonly revision: RevisionNumber;
       readonly nodes: readonly TreeNode[];
-      readonly marked: boolean;
-      readonly history?: ClusterEpoch | undefined;
+      readonly resync: boolean;
+      readonly clusterEpoch?: ClusterEpoch | undefined;
     }
   /** All changes of one revision; in order, none missed or repeated. */
   | {
@@ -255,8 +255,8 @@ export interface Watch extends AsyncIterable<WatchEvent>, AsyncDisposable {
 }
 
 /** Who acts and why: kept in the audit. */
-export interface By {
+export interface AuditInfo {
   /** Default: user and host of this process. */
-  readonly who?: string | undefined;
+  readonly actor?: string | undefined;
   readonly reason?: string | undefined;
 }

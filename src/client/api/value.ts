@@ -21,7 +21,7 @@ export interface ValueSnapshot<T> {
   readonly revision: RevisionNumber;
   readonly state: DiscoveryState;
   /** Why `parse` refused the present data, or why this client may not read it now; `value` is then the last valid one. */
-  readonly problem: RollcallError | undefined;
+  readonly error: RollcallError | undefined;
 }
 
 /**

@@ -129,7 +129,7 @@ class GrpcChannel implements Channel {
       this.#client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, headers, {}),
     );
     // Before the stream's own listeners, which hand on what came with it.
-    call.once('data', (frame: wire.StreamResponse) => this.#told.heard(frame.history));
+    call.once('data', (frame: wire.StreamResponse) => this.#told.heard(frame.clusterEpoch));
     call.once('error', ({ metadata }: ServiceError) => this.#told.heardIn(metadata));
     const stream = streamOver(call, this.endpoint, handler);
     this.#streams.add(stream);

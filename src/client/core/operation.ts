@@ -263,7 +263,7 @@ export function plan<T>(parts: PlanParts<T>): OperationPlan<T> {
 export interface ReadTerms {
   /** 0 linearizable, 1 session. */
   readonly consistency: number;
-  readonly floor: number;
+  readonly minRevision: number;
 }
 
 /** Session reads never go back behind what this client has seen. */
@@ -274,8 +274,8 @@ export function readTerms(
   const isKnown = consistency === 'session' || consistency === 'linearizable';
   check('consistency', isKnown, 'linearizable or session');
   return consistency === 'session'
-    ? { consistency: 1, floor: seen.revision }
-    : { consistency: 0, floor: 0 };
+    ? { consistency: 1, minRevision: seen.revision }
+    : { consistency: 0, minRevision: 0 };
 }
 
 export function planGet(path: string, terms: ReadTerms): OperationPlan<TreeNode | undefined> {
@@ -285,7 +285,9 @@ export function planGet(path: string, terms: ReadTerms): OperationPlan<TreeNode 
 }
 
 /** What any living member answers at once, whatever roles the asker has: which services stand behind the last name. */
-export const PROBE = { services: { consistency: 1, floor: 0, limit: 1, after: '\u{10ffff}' } };
+export const PROBE = {
+  services: { consistency: 1, minRevision: 0, limit: 1, after: '\u{10ffff}' },
+};
 
 export function planProbe(): OperationPlan<void> {
   return plan({ body: PROBE, isWrite: false, bytes: 1, read: () => undefined });

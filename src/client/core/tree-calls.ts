@@ -109,8 +109,8 @@ export class TreeCalls implements api.Tree {
 
   delete(path: string, options: api.DeleteOptions = {}): Promise<api.TreeDeleteResult> {
     const make = () => {
-      const { version, recursive = false, who, reason } = options;
-      const body = { delete: { path: this.#root.full(path), version, recursive, who, reason } };
+      const { version, recursive = false, actor, reason } = options;
+      const body = { delete: { path: this.#root.full(path), version, recursive, actor, reason } };
       const read = (response: OperationResponse) => readDelete(response, recursive);
       return plan({ body, isWrite: true, bytes: lengthOf(body.delete.path), read });
     };
@@ -360,14 +360,14 @@ export class TransactionBuilder implements api.Transaction {
     return this.#add({ delete: { path: this.#root.full(path), version } }, lengthOf(path));
   }
 
-  raise(path: string, { version = 0, createCount = 0 }: api.RaisedNumbers): this {
-    const raise = { path: this.#root.full(path), version, createCount };
-    return this.#add({ raise }, lengthOf(path));
+  advanceCounters(path: string, { version = 0, createCount = 0 }: api.NodeCounters): this {
+    const advanceCounters = { path: this.#root.full(path), version, createCount };
+    return this.#add({ advanceCounters }, lengthOf(path));
   }
 
-  plan({ who, reason }: api.By = {}): OperationPlan<api.TransactionResult> {
+  plan({ actor, reason }: api.AuditInfo = {}): OperationPlan<api.TransactionResult> {
     const [guards, operations] = [this.#guards, this.#operations];
-    const body = { transact: { guards, operations, who, reason } };
+    const body = { transact: { guards, operations, actor, reason } };
     const read = (response: OperationResponse) => readTransaction(response, this.#root);
     return plan({ body, isWrite: true, bytes: this.#bytes, read });
   }

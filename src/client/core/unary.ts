@@ -96,7 +96,7 @@ export class UnaryCalls {
     // It gives the other half of this time.
     const terms = { ...question, memberMsMax: 2 * memberMsMax };
     const { answer, endpoint } = await this.ask(terms, { ...options, member: undefined });
-    if (answer.problem !== undefined) throw errorFrom(answer.problem);
+    if (answer.error !== undefined) throw errorFrom(answer.error);
     return { answer: method.responseDeserialize(Buffer.from(answer.response ?? [])), endpoint };
   }
 }

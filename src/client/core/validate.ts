@@ -77,7 +77,7 @@ export function checkState(state: unknown): void {
 
 /** Of a service that is followed. */
 export function checkFollowed(
-  call: 'discover' | 'roll',
+  call: 'discover' | 'watchInstances',
   service: unknown,
   options: api.WatchInstancesOptions,
 ): void {
@@ -123,7 +123,7 @@ export function invalid(message: string): RollcallError {
 }
 
 const CALL: NamesOf<api.CallOptions> = { signal: true, timeoutMs: true, consistency: true };
-const BY: NamesOf<api.By> = { who: true, reason: true };
+const BY: NamesOf<api.AuditInfo> = { actor: true, reason: true };
 const RULE: NamesOf<api.RuleOptions> = { ...CALL, ...BY, allowDeregistrations: true };
 
 const MEMBER: NamesOf<api.MemberCallOptions> = { ...CALL, endpoint: true, member: true };
@@ -222,7 +222,7 @@ const NAMES = {
     balancing: BALANCING,
     signal: true,
   } satisfies NamesOf<api.DiscoverOptions>,
-  roll: { filter: FILTER, signal: true } satisfies NamesOf<api.WatchInstancesOptions>,
+  watchInstances: { filter: FILTER, signal: true } satisfies NamesOf<api.WatchInstancesOptions>,
   status: MEMBER,
   members: MEMBER,
   'discovery.ready': { ...CALL, min: true },
@@ -255,7 +255,7 @@ const NAMES = {
   calls: { ...CALL, minutes: true } satisfies NamesOf<api.CallsOptions>,
   callers: { ...MEMBER, service: true, limit: true } satisfies NamesOf<api.CallersOptions>,
   largestNodes: { ...MEMBER, count: true } satisfies NamesOf<api.LargestNodesOptions>,
-  examine: MEMBER,
+  diagnose: MEMBER,
   removeNamespace: { ...CALL, ...BY, recursive: true },
   previewRegister: { ...CALL, takeover: true, static: true },
   overrides: { ...CALL, service: true },
@@ -268,7 +268,7 @@ const NAMES = {
     fields: true,
   } satisfies NamesOf<api.ServiceSettingsInput>,
   audit: { ...CALL, values: true } satisfies NamesOf<api.AuditOptions>,
-  forget: { ...CALL, ...BY, value: true } satisfies NamesOf<api.ForgetOptions>,
+  purgeHistory: { ...CALL, ...BY, value: true } satisfies NamesOf<api.PurgeHistoryOptions>,
   'limits of setQuota': { nodesMax: true, bytesMax: true },
   override: { ...CALL, ...BY, until: true } satisfies NamesOf<api.OverrideOptions>,
   setService: { ...VERSION, ...BY },

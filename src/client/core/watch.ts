@@ -331,13 +331,13 @@ interface Scan {
   readonly nodes: Map<string, TreeNode>;
   wasChanged: boolean;
   isComplete: boolean;
-  marked: boolean;
+  resync: boolean;
 }
 
 /**
  * One watch across any number of streams: pure. Turns what members send into whole events, knows from
  * where to resume, and shows a snapshot only when it is complete. Invariant: events leave it in rising
- * order of revision, none twice; after a snapshot that replaces what was missed, `marked` says so.
+ * order of revision, none twice; after a snapshot that replaces what was missed, `resync` says so.
  */
 export class Feed {
   readonly #options: FeedOptions;
@@ -457,11 +457,11 @@ export class Feed {
   }
 
   #snapshot(snapshot: wire.Snapshot): api.WatchEvent[] {
-    const { nodes, revision, complete, marked, restarted, epochChanged } = snapshot;
+    const { nodes, revision, complete, resync, restarted, epochChanged } = snapshot;
     // The cluster never was where this watch wants to go on: waiting for that would be silence, maybe for ever.
     if (epochChanged) this.startOver();
     if (this.#scan === undefined || this.#scan.isComplete || restarted) {
-      this.#scan = { nodes: new Map(), wasChanged: false, isComplete: false, marked: false };
+      this.#scan = { nodes: new Map(), wasChanged: false, isComplete: false, resync: false };
     }
     const scan = this.#scan;
     for (const { node, override } of nodes) {
@@ -470,7 +470,7 @@ export class Feed {
       scan.nodes.set(shown.path, shown);
     }
     scan.isComplete = complete;
-    scan.marked ||= marked;
+    scan.resync ||= resync;
     return this.#showWhenCaughtUp(revision);
   }
 
@@ -478,15 +478,15 @@ export class Feed {
   #showWhenCaughtUp(revision: api.RevisionNumber): api.WatchEvent[] {
     const scan = this.#scan;
     if (scan?.isComplete !== true || revision < this.#revision) return [];
-    const marked = scan.marked || this.#hasShown;
+    const resync = scan.resync || this.#hasShown;
     const nodes = [...scan.nodes.values()];
     if (scan.wasChanged) nodes.sort((a, b) => comparePaths(a.path, b.path));
     this.#scan = undefined;
     this.#needsSnapshot = false;
     this.#hasShown = true;
     this.#revision = revision;
-    const history = this.#options.whose();
-    return [{ type: 'snapshot', revision, nodes, marked, history }];
+    const clusterEpoch = this.#options.whose();
+    return [{ type: 'snapshot', revision, nodes, resync, clusterEpoch }];
   }
 
   /** Changes behind the cursor of a scan under way, or on the way to what was shown before. */

@@ -176,7 +176,7 @@ export class Balancing {
   }
 
   /** undefined: there is nobody. Throws OVERLOADED when there is, but the call may not be made now. */
-  acquire(options: api.AcquireOptions = ANY): api.Picked | undefined {
+  acquire(options: api.AcquireOptions = ANY): api.PickHandle | undefined {
     const { attempt = 1, repeated = false } = options;
     if (attempt === 1) this.#budget.called(this.nowMs());
     if (repeated && !this.#budget.take(this.nowMs()))
@@ -403,7 +403,7 @@ interface PickedHost {
 }
 
 /** A pick that counts as a request under way until it is reported or disposed, once. */
-export class CountedPick implements api.Picked {
+export class CountedPick implements api.PickHandle {
   readonly instance: Instance;
   readonly #pick: Pick;
   readonly #attempt: number;
@@ -526,7 +526,7 @@ class Candidates {
     for (let place = 0; place < this.#all.length; place++) {
       const known = this.#all[place]!;
       const { id, weight: own } = known.instance;
-      const weight = own * health.warmth(id, nowMs);
+      const weight = own * health.slowStartFactor(id, nowMs);
       const isUsable = health.isUsable(id) && (avoided.size === 0 || !avoided.has(id));
       const isOnTrial = health.isOnTrial(id);
       const isSame = isUsable === known.isUsable && isOnTrial === known.isOnTrial;

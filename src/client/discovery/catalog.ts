@@ -55,13 +55,13 @@ export interface Deregister {
   /** Without a session it may remove what others registered. */
   readonly inSession: boolean;
   /** Set: an operator does it, and it is in the audit. */
-  readonly who?: string;
+  readonly actor?: string;
   readonly reason?: string;
 }
 
 export function planDeregister(wanted: Deregister): OperationPlan<api.DeleteResult> {
-  const { service, id, incarnation, inSession, who = '', reason = '' } = wanted;
-  const body = { deregister: { service, id, incarnation, who, reason } };
+  const { service, id, incarnation, inSession, actor = '', reason = '' } = wanted;
+  const body = { deregister: { service, id, incarnation, actor, reason } };
   const read = (response: OperationResponse) => ({ revision: readDone(response) });
   const bytes = lengthOf(service) + lengthOf(id);
   return plan({ body, isWrite: inSession, isAct: !inSession, bytes, read });
@@ -121,7 +121,7 @@ export async function readInstances(
   });
   const { revision } = pages.at(-1)!;
   const instances = pages.flatMap((page) => page.instances.map(instanceFrom));
-  return { instances, revision, history: host.connection.seen.history };
+  return { instances, revision, clusterEpoch: host.connection.seen.history };
 }
 
 /**
@@ -169,12 +169,12 @@ export function rollEvents(
 ): api.InstanceEvent[] {
   switch (event.type) {
     case 'snapshot': {
-      const { revision, marked, history } = event;
+      const { revision, resync, clusterEpoch } = event;
       const differences = view.replace(event);
-      const terms = { time, marked, more: true };
-      const shown = marked ? differences.map((change) => ({ ...change, ...terms })) : [];
+      const terms = { time, resync, more: true };
+      const shown = resync ? differences.map((change) => ({ ...change, ...terms })) : [];
       const { instances } = view;
-      return [...shown, { type: 'snapshot', time, revision, instances, marked, history }];
+      return [...shown, { type: 'snapshot', time, revision, instances, resync, clusterEpoch }];
     }
     case 'change':
       return withMore(view.apply(event.changes, event.revision), time);
@@ -189,7 +189,7 @@ export function rollEvents(
 /** Of one revision: the last says nothing of others. */
 function withMore(changes: readonly RollChange[], time: number): api.InstanceEvent[] {
   return changes.map((change, i) => {
-    const event = { ...change, time, marked: false };
+    const event = { ...change, time, resync: false };
     return i === changes.length - 1 ? event : { ...event, more: true };
   });
 }

@@ -117,7 +117,7 @@ export class ServiceDiscovery implements api.Discovery {
     return pick.instance;
   }
 
-  acquire(options?: api.AcquireOptions): api.Picked {
+  acquire(options?: api.AcquireOptions): api.PickHandle {
     checkOptions('acquire', options);
     const picked = this.#current.acquire(options);
     if (picked === undefined) throw this.#noInstance();
@@ -132,7 +132,7 @@ export class ServiceDiscovery implements api.Discovery {
   run<T>(fn: RunFunction<T>, options?: api.RunOptions<T>): Promise<T> {
     const { time } = this.#host;
     const { maxAttempts } = this.#balancing;
-    const acquire = (wanted: api.AcquireOptions): api.Picked => this.acquire(wanted);
+    const acquire = (wanted: api.AcquireOptions): api.PickHandle => this.acquire(wanted);
     const sharing = ({ address, port }: Instance): readonly string[] =>
       this.instances.filter((it) => it.address === address && it.port === port).map(({ id }) => id);
     return runPicked({ time, maxAttempts, acquire, sharing }, fn, options);
@@ -214,8 +214,8 @@ export class ServiceDiscovery implements api.Discovery {
   }
 
   #noInstance(): RollcallError {
-    const { problem } = this.#known.sets.value;
-    const notYet = problem?.message ?? 'the list of instances is not loaded yet: await ready()';
+    const { error } = this.#known.sets.value;
+    const notYet = error?.message ?? 'the list of instances is not loaded yet: await ready()';
     const why = this.state === 'PENDING' ? notYet : whyNone(this.#known.sets.value);
     return new RollcallError('NO_INSTANCE', `${this.service}: ${why}`);
   }
@@ -223,8 +223,8 @@ export class ServiceDiscovery implements api.Discovery {
   #notReady(min: number, signal: AbortSignal | undefined): RollcallError {
     if (this.#known.failure !== undefined) return this.#known.failure;
     if (this.state === 'CLOSED') return new RollcallError('CLOSED', 'the discovery was closed');
-    const { problem } = this.#known.sets.value;
-    if (problem !== undefined) return problem;
+    const { error } = this.#known.sets.value;
+    if (error !== undefined) return error;
     if (signal?.aborted === true) return aborted(signal);
     return this.#host.late(`${this.service}: ${whyNotReady(this.instances, min)}`);
   }
@@ -254,8 +254,8 @@ function isReady({ instances, state }: api.InstanceSet, min: number): boolean {
 }
 
 /** Nothing comes of waiting, or not before somebody changes the rules. */
-function isInVain({ state, problem }: api.InstanceSet): boolean {
-  return state === 'CLOSED' || problem !== undefined;
+function isInVain({ state, error }: api.InstanceSet): boolean {
+  return state === 'CLOSED' || error !== undefined;
 }
 
 /** Of one service: nobody balances its calls in so many ways. */

@@ -96,7 +96,7 @@ export class RollKeeper implements SavedRolls {
     const { log } = this.#host;
     try {
       const { roll, refused } = (await this.#files.read(place)) ?? {};
-      const isOurs = isSameCluster(roll?.history, this.#host.history());
+      const isOurs = isSameCluster(roll?.clusterEpoch, this.#host.history());
       const reason = isOurs ? refused : 'it is of another cluster';
       if (reason === undefined) return roll;
       const file = this.#files.path(place);
@@ -188,7 +188,7 @@ interface KeptRoll extends SavedSubject {
 
 /** Revisions of one history can be compared; of two, only times that have come. */
 function isNewer(a: SavedRoll, b: SavedRoll, wallMs: number): boolean {
-  const isComparable = a.history !== '' && a.history === b.history;
+  const isComparable = a.clusterEpoch !== '' && a.clusterEpoch === b.clusterEpoch;
   if (isComparable && a.revision !== b.revision) return a.revision > b.revision;
   return a.currentAt > b.currentAt && a.currentAt <= wallMs;
 }
@@ -379,20 +379,20 @@ function* decodeBody(subject: SavedSubject, body: Buffer): Generator<undefined, 
 }
 
 function factsOf(subject: SavedSubject, roll: SavedRoll): JsonObject {
-  const { history = '', revision, currentAt, settings, instances } = roll;
+  const { clusterEpoch = '', revision, currentAt, settings, instances } = roll;
   const whole = { service: subject.service, filter: filterText(subject.filter) };
-  const whose = { clusterId: clusterOf(history), history };
+  const whose = { clusterId: clusterOf(clusterEpoch), history: clusterEpoch };
   return { ...whole, ...whose, revision, currentAt, instances: instances.length, settings };
 }
 
 function rollOf(facts: JsonObject, instances: readonly Instance[]): SavedRoll | undefined {
   const { revision, currentAt, instances: count } = facts;
-  const history = textOf(facts.history);
+  const clusterEpoch = textOf(facts.history);
   const settings = settingsOf(facts.settings);
-  if (history === undefined || settings === undefined || count !== instances.length)
+  if (clusterEpoch === undefined || settings === undefined || count !== instances.length)
     return undefined;
   if (!isCount(revision) || !isCount(currentAt)) return undefined;
-  return { history, revision, currentAt, settings, instances };
+  return { clusterEpoch, revision, currentAt, settings, instances };
 }
 
 /** As a node would hold them, so that what is new in settings is kept here too. */
@@ -405,11 +405,17 @@ function settingsOf(value: unknown): api.ServiceSettingsView | undefined {
 
 /** What the node of an instance would hold, a tab, and what the tree knows of that node: neither has a tab in it. */
 function encodeLine(instance: Instance): string {
-  const { id, sequence, revision, createRevision, ordinal, incarnation, override } = instance;
+  const { id, sequence, revision, createRevision, ordinal, incarnation } = instance;
   const { suspect, restored } = instance;
+  const override = instance.override && encodeOverride(instance.override);
   const known = { id, sequence, revision, createRevision, ordinal, incarnation, override };
   const data = Buffer.from(encodeInstance(instance)).toString();
   return `${data}\t${JSON.stringify({ ...known, suspect, restored })}\n`;
+}
+
+/** The file format stores the actor under the key `who`. */
+function encodeOverride({ action, actor, reason, until, revision }: Override): JsonObject {
+  return { action, who: actor, reason, until, revision };
 }
 
 function decodeLine(service: string, line: Buffer): Instance | undefined {
@@ -440,7 +446,7 @@ function overrideOf(value: unknown): Override | undefined {
   if (action !== 'drain' && action !== 'deregister') return undefined;
   if (typeof who !== 'string' || typeof reason !== 'string') return undefined;
   if (!isCount(until) || !isCount(revision)) return undefined;
-  return { action, who, reason, until, revision: asRevision(revision) };
+  return { action, actor: who, reason, until, revision: asRevision(revision) };
 }
 
 function isCount(value: unknown): value is number {

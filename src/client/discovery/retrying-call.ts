@@ -19,7 +19,7 @@ import type { Instance } from '../../model/instance.js';
 import { onAbort } from '../core/deadline.js';
 import { aborted } from '../core/operation.js';
 import { check, checkOptions, checkSignal, checkTimeout, checkWork } from '../core/validate.js';
-import type { AcquireOptions, CallResult, Picked, RunContext, RunOptions } from '../types.js';
+import type { AcquireOptions, CallResult, PickHandle, RunContext, RunOptions } from '../types.js';
 
 /** Before a call is tried again for which its caller had no descriptor or port: others have to end first. Longer each time. */
 const LIMITED_PAUSE_MS = 50;
@@ -28,7 +28,7 @@ const LIMITED_PAUSE_MS = 50;
 export type RunFunction<T> = (instance: Instance, context: RunContext) => Promise<T>;
 export interface RunHost {
   /** Counts the call, and takes what is repeated from the budget. */
-  readonly acquire: (options: AcquireOptions) => Picked;
+  readonly acquire: (options: AcquireOptions) => PickHandle;
   readonly maxAttempts: number;
   readonly time: Time;
   /** Ids at the same address and port, its own included: who is refused by one is refused by all. */
@@ -99,7 +99,7 @@ class Call<T> {
     }
   }
 
-  async #try(picked: Picked, attempt: number): Promise<T> {
+  async #try(picked: PickHandle, attempt: number): Promise<T> {
     const { attemptTimeoutMs: timeoutMs } = this.#options;
     const { signal } = this.#limit;
     const own =
@@ -125,7 +125,7 @@ class Call<T> {
     instance: Instance,
     { error, result }: { readonly error: unknown; readonly result: CallResult },
     attempt: number,
-  ): Promise<Picked | undefined> {
+  ): Promise<PickHandle | undefined> {
     const isLimited = limitIn(error) !== undefined;
     if (isLimited) nameLimit(error);
     const isUnsent = (isLimited || wasRefused(error)) && isOnTheWayTo(instance, error);
@@ -148,7 +148,7 @@ class Call<T> {
   }
 
   /** What was refused has reached nobody: to ask another is no load on top. */
-  #acquire(attempt: number, repeated = false): Picked {
+  #acquire(attempt: number, repeated = false): PickHandle {
     this.#limit.signal.throwIfAborted();
     const { key, role, tags } = this.#options;
     const exclude = this.#exclude;
@@ -157,7 +157,7 @@ class Call<T> {
 }
 
 /** Ends the pick even if `classify`, which runs the application's predicate, throws. */
-function report(picked: Picked, classify: () => CallResult): CallResult {
+function report(picked: PickHandle, classify: () => CallResult): CallResult {
   try {
     const result = classify();
     picked.report(result);

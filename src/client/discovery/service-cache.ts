@@ -177,10 +177,10 @@ export class KnownRoll {
 
   /** A list that a gap left empty is not shown before it was confirmed. */
   #onSnapshot(event: api.WatchEvent & { readonly type: 'snapshot' }): void {
-    const { history } = this.#believed;
-    const isOther = !isSameCluster(history, event.history);
+    const { clusterEpoch } = this.#believed;
+    const isOther = !isSameCluster(clusterEpoch, event.clusterEpoch);
     const isDeserted = this.#nodes.replace(event);
-    const isCorrected = this.#isCorrected(history);
+    const isCorrected = this.#isCorrected(clusterEpoch);
     this.#learnSettings();
     if (isCorrected) return this.#show();
     if (this.#known.ground.type === 'saved') this.#retireSavedUnlessBehind();
@@ -194,7 +194,7 @@ export class KnownRoll {
    * corrects it. `history`: of that.
    */
   #isCorrected(history: string | undefined): boolean {
-    const isSame = isSameHistory(history, this.#view.history);
+    const isSame = isSameHistory(history, this.#view.clusterEpoch);
     const { ground } = this.#known;
     if (ground.type === 'restored') {
       if (isSame) return true;
@@ -202,7 +202,7 @@ export class KnownRoll {
     }
     const isRestored =
       !isSame &&
-      (isSameCluster(history, this.#view.history) ||
+      (isSameCluster(history, this.#view.clusterEpoch) ||
         this.#view.instances.some(({ restored }) => restored));
     const isOld = ground.type === 'saved' && this.ageMs > SAVED_AGE_MS_MAX;
     if (!isRestored || isOld || this.instances.length === 0) return false;
@@ -221,8 +221,8 @@ export class KnownRoll {
   }
 
   /** The member has not come as far as the saved list: it has just started. */
-  #isBehind({ revision, history }: SavedRoll): boolean {
-    return isSameHistory(this.#view.history, history) && this.#view.revision < revision;
+  #isBehind({ revision, clusterEpoch }: SavedRoll): boolean {
+    return isSameHistory(this.#view.clusterEpoch, clusterEpoch) && this.#view.revision < revision;
   }
 
   #retireSavedUnlessBehind(): boolean {
@@ -270,9 +270,9 @@ export class KnownRoll {
   /** What it says counts only while the view is still empty; the watch knows of what came after. */
   #onRead(list: api.InstanceList): boolean {
     if (this.#known.isClosed || !this.#isEmpty) return true;
-    const { instances, revision, history } = list;
+    const { instances, revision, clusterEpoch } = list;
     const { revision: known } = this.#view;
-    if (!isSameHistory(history, this.#view.history)) return false;
+    if (!isSameHistory(clusterEpoch, this.#view.clusterEpoch)) return false;
     const { ground } = this.#known;
     const isOlder = ground.type === 'doubted' && revision < ground.at;
     if (isOlder || (instances.length > 0 && revision < known)) return false;
@@ -286,10 +286,10 @@ export class KnownRoll {
     if (!this.#isByMembers || this.#known.isClosed) return;
     if (!this.#isEmpty) this.#learn({ type: 'somebody' });
     if (this.#isCurrent) this.#currentAtMs = this.#host.time.nowMs();
-    const { instances, state: shown, problem } = this.sets.value;
+    const { instances, state: shown, error } = this.sets.value;
     const set = this.#set();
     if (instances !== set.instances) this.#listener.instances();
-    const isSame = instances === set.instances && problem === set.problem;
+    const isSame = instances === set.instances && error === set.error;
     const isAsSet = this.#settings === this.#shownSettings;
     this.#shownSettings = this.#settings;
     if (!isSame || !isAsSet || shown !== set.state) this.sets.set(set);
@@ -311,17 +311,17 @@ export class KnownRoll {
     const { ground } = this.#known;
     if (ground.type === 'saved') return ground.roll;
     if (ground.type === 'restored') {
-      const { revision, history, instances } = this.#view;
-      return { revision, history, instances: ground.before.correctedBy(instances) };
+      const { revision, clusterEpoch, instances } = this.#view;
+      return { revision, clusterEpoch, instances: ground.before.correctedBy(instances) };
     }
     return ground.type === 'doubted' ? this.sets.value : this.#view;
   }
 
   #set(): api.InstanceSet {
-    const { instances, revision, history } = this.#believed;
+    const { instances, revision, clusterEpoch } = this.#believed;
     const { problem } = this.#lockedOut;
     const state = stateOf(this.#known);
-    return { instances, revision, history, state, ...(problem && { problem }) };
+    return { instances, revision, clusterEpoch, state, ...(problem && { error: problem }) };
   }
 
   /** Nothing of what is doubted: the file keeps what was there before. */
@@ -330,10 +330,10 @@ export class KnownRoll {
     const isEmpty = this.#view.instances.length === 0 && type !== 'confirmed';
     const isDoubtful = isEmpty || type === 'restored';
     if (!this.#isByMembers || isDoubtful) return undefined;
-    const { instances, revision, history } = this.#view;
+    const { instances, revision, clusterEpoch } = this.#view;
     // Whole, as the file wants it; never later than it was.
     const currentAt = Math.floor(this.#host.time.wallMs() - this.ageMs);
-    return { instances, revision, history, currentAt, settings: this.#settings };
+    return { instances, revision, clusterEpoch, currentAt, settings: this.#settings };
   }
 
   #onEnd(error: RollcallError | undefined): void {

@@ -23,7 +23,7 @@ export type HealthChange = Pick<HealthEvent, 'id' | 'type' | 'reason'>;
 /** `busy`: as many are under way as may be. `open`: a breaker does not let it pass. */
 export type Admission = 'go' | 'busy' | 'open';
 
-export type HealthState = Pick<InstanceHealth, 'breaker' | 'ejectedForMs' | 'warmth'>;
+export type HealthState = Pick<InstanceHealth, 'breaker' | 'ejectedForMs' | 'slowStartFactor'>;
 
 /** Between two passes, so that thousands that are due one after the other are looked at together. */
 const PASS_GAP_MS = 20;
@@ -45,7 +45,7 @@ export class Health {
   #instances: readonly Instance[] | undefined;
   #upCount = 0;
   #underWay = 0;
-  /** Rises whenever `isUsable`, `isOnTrial` or `warmth` may answer otherwise than before. */
+  /** Rises whenever `isUsable`, `isOnTrial` or `slowStartFactor` may answer otherwise than before. */
   version = 0;
   /** No later than anything that is due, but for warmth. */
   #dueMs = NEVER_MS;
@@ -77,7 +77,7 @@ export class Health {
   }
 
   /** 0.1…1, of its own weight. */
-  warmth(id: string, nowMs: number): number {
+  slowStartFactor(id: string, nowMs: number): number {
     return this.#warmth.of(id, nowMs);
   }
 
@@ -86,7 +86,7 @@ export class Health {
     return {
       breaker: record?.breaker?.state ?? 'CLOSED',
       ejectedForMs: record?.isOut === true ? Math.max(0, record.outUntilMs - nowMs) : 0,
-      warmth: this.#warmth.of(id, nowMs),
+      slowStartFactor: this.#warmth.of(id, nowMs),
     };
   }
 

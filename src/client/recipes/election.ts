@@ -20,7 +20,7 @@ export function createElection(host: RecipeHost, path: string): api.Election {
   const terms = { path, kind: 'candidate', lockedOut };
   return {
     path,
-    get problem() {
+    get error() {
       return lockedOut.problem;
     },
     async campaign(value, options = {}) {
@@ -38,7 +38,7 @@ export function createElection(host: RecipeHost, path: string): api.Election {
 
 async function runElected<T>(
   { host, terms }: { readonly host: RecipeHost; readonly terms: Omit<WaitTerms, 'data'> },
-  fn: (led: api.Led) => Promise<T>,
+  fn: (led: api.LeaderContext) => Promise<T>,
   options: api.ElectionRunOptions,
 ): Promise<T> {
   checkOptions('election.run', options);
@@ -64,7 +64,7 @@ async function runElected<T>(
 
 async function lead<T>(
   { signal: held, fencingToken, set }: api.Leadership,
-  fn: (led: api.Led) => Promise<T>,
+  fn: (led: api.LeaderContext) => Promise<T>,
   asked: AbortSignal | undefined,
 ): Promise<T> {
   const signal = asked === undefined ? held : AbortSignal.any([held, asked]);

@@ -136,7 +136,7 @@ class Makers {
   }
 
   get #history(): string {
-    return this.#host.client.describe().history;
+    return this.#host.client.describe().clusterEpoch;
   }
 
   #hear({ modifyTime: leaderMs }: NodeStat): void {

@@ -49,7 +49,7 @@ function placesAt<Told extends object>(
   };
   return {
     path,
-    get problem() {
+    get error() {
       return lockedOut.problem;
     },
     async acquire(options: LockOptions = {}) {

@@ -20,7 +20,7 @@ import type { CallOptions, InstancePatch } from '../types.js';
 
 /** How long leaving the roll may take; out of reach, an instance leaves by the end of its session. */
 export const LEAVE_MS_MAX = 1_500;
-const LINEARIZABLE = { consistency: 0, floor: 0 };
+const LINEARIZABLE = { consistency: 0, minRevision: 0 };
 /** Reasons to try again later rather than to give up. */
 const PASSING: ReadonlySet<string> = new Set([
   'TIMEOUT',

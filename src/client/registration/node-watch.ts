@@ -65,11 +65,11 @@ export class OwnNode {
     if (event.type !== 'snapshot') return;
     // Numbers of another cluster say nothing of ours: who has the id there is found out by asking for it.
     const { history } = this.#registered;
-    if (history !== '' && event.history !== history) return this.#events.missing();
+    if (history !== '' && event.clusterEpoch !== history) return this.#events.missing();
     const [node] = event.nodes;
     // Gone already, or not yet there at this member: what has happened since it was registered tells.
     const isDoubtful = node === undefined || event.revision < this.#revision;
-    if (isDoubtful && !event.marked) this.#begin(this.#revision);
+    if (isDoubtful && !event.resync) this.#begin(this.#revision);
     else if (node === undefined) this.#events.missing();
     else this.#onChange({ type: 'changed', path: node.path, node, cause: 'client' });
   }

@@ -92,7 +92,7 @@ export class ServiceRegistration implements api.Registration {
     return instanceUrl(this.#claim.spec);
   }
 
-  get problem(): RollcallError | undefined {
+  get error(): RollcallError | undefined {
     return this.#lockedOut.problem;
   }
 

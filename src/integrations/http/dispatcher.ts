@@ -5,7 +5,7 @@
  */
 import { type Duplex, Readable } from 'node:stream';
 import { Agent, Dispatcher, EnvHttpProxyAgent, errors, type Pool } from 'undici';
-import type { CallResult, Client, Discovery, Picked, PickOptions } from '../../client/index.js';
+import type { CallResult, Client, Discovery, PickHandle, PickOptions } from '../../client/index.js';
 import { Recent } from '../../lib/collections/lru-cache.js';
 import { checkNames, type NamesOf } from '../../model/check-options.js';
 import { DISPATCHER_SERVICES_MAX } from '../../model/client-limits.js';
@@ -271,7 +271,7 @@ class Exchange {
     this.#ask.handler.onResponseError?.(this.control, error);
   }
 
-  #pick(repeated: boolean): Picked | Error {
+  #pick(repeated: boolean): PickHandle | Error {
     const { pick } = this.#ask;
     const exclude = [...(pick.exclude ?? []), ...this.#tried];
     const attempt = this.#tried.length + 1;
@@ -282,7 +282,7 @@ class Exchange {
     }
   }
 
-  #sendTo(picked: Picked): boolean {
+  #sendTo(picked: PickHandle): boolean {
     const { instance } = picked;
     this.#tried.push(instance.id);
     const { handler, request } = this.#ask;
@@ -352,7 +352,7 @@ interface AttemptTerms {
 }
 
 class Attempt implements Handler {
-  readonly #picked: Picked;
+  readonly #picked: PickHandle;
   readonly #terms: AttemptTerms;
   readonly #sentAtMs = performance.now();
   #isSent = false;
@@ -361,7 +361,7 @@ class Attempt implements Handler {
   #result: CallResult = 'ok';
   #latencyMs = 0;
 
-  constructor(picked: Picked, terms: AttemptTerms) {
+  constructor(picked: PickHandle, terms: AttemptTerms) {
     this.#picked = picked;
     this.#terms = terms;
   }

@@ -4,7 +4,7 @@
  * number and time: a retired pool that is still busy then is destroyed.
  */
 import { errors, Pool } from 'undici';
-import type { AcquireOptions, Discovery, Instance, Picked } from '../../client/index.js';
+import type { AcquireOptions, Discovery, Instance, PickHandle } from '../../client/index.js';
 import { RETIRED_POOL_MS_MAX, RETIRED_POOLS_MAX } from '../../model/client-limits.js';
 import { httpAddressOf, isOpenFor, originOf, stayOf } from './address.js';
 
@@ -99,7 +99,7 @@ export class ServicePools extends Pools {
   }
 
   /** A view that was closed would open pools that nobody retires. */
-  acquire(options: AcquireOptions): Picked {
+  acquire(options: AcquireOptions): PickHandle {
     const { service, state } = this.discovery;
     if (state === 'CLOSED') throw new errors.ClientClosedError(`the view of ${service} was closed`);
     return this.discovery.acquire(options);

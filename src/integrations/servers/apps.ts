@@ -111,7 +111,7 @@ export interface ServeOptions
 }
 
 /** A server on the roll. */
-export interface Served extends AsyncDisposable {
+export interface RunningServer extends AsyncDisposable {
   /** Where callers find it; until it is on the roll, where this machine does. */
   readonly url: string;
   /** undefined until the cluster has answered. */

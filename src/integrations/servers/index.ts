@@ -9,7 +9,7 @@ export type {
   GrpcServerLike,
   HonoLike,
   HttpServerLike,
-  Served,
+  RunningServer,
   ServeOptions,
 } from './apps.js';
 export { serve } from './serve.js';

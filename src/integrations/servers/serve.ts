@@ -25,7 +25,7 @@ import {
   type HttpServerLike,
   invalid,
   type Place,
-  type Served,
+  type RunningServer,
   type ServeOptions,
   type ServerDoor,
 } from './apps.js';
@@ -49,7 +49,7 @@ export async function serve(
   service: string,
   app: App,
   options: ServeOptions = {},
-): Promise<Served> {
+): Promise<RunningServer> {
   checkOptions(options);
   const door = await openDoor(app, options);
   const served = new ServedApp({ client, service, door, options });

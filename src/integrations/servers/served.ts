@@ -10,7 +10,7 @@ import { pause } from '../../lib/time/timeout.js';
 import { keepAsking } from '../../lifecycle/check-loop.js';
 import { ASKS_TO_END, onSignals } from '../../lifecycle/signals.js';
 import { statedOf } from '../../model/instance.js';
-import { listenerAt, type Served, type ServeOptions, type ServerDoor } from './apps.js';
+import { listenerAt, type RunningServer, type ServeOptions, type ServerDoor } from './apps.js';
 import { Enrolment } from './registration-loop.js';
 
 /** A connection on which nothing came for so long is closed, once callers go elsewhere. */
@@ -26,7 +26,7 @@ export interface ServedTerms {
   readonly options: ServeOptions;
 }
 
-export class ServedApp implements Served {
+export class ServedApp implements RunningServer {
   readonly #door: ServerDoor;
   readonly #options: ServeOptions;
   readonly #log: ClientLogger;

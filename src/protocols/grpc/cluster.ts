@@ -69,9 +69,9 @@ function askMember({ service, ports, fault }: GrpcContext) {
       if (problem !== undefined) return reply(callStatus(problem));
       const { member } = call.request;
       const question = {
-        question: codec('ForwardToMemberRequest').encode(call.request),
+        request: codec('ForwardToMemberRequest').encode(call.request),
         client: call.getPeer(),
-        proven: call.proven,
+        identities: call.proven,
         namespace: call.header(NAMESPACE_HEADER) ?? '',
       };
       const timeoutMs = Math.ceil(timeoutOf(call, ports) * SHARE_OF_TIME) || TIMEOUT_MS;
@@ -88,7 +88,7 @@ function respondWith(
   answering: Readonly<Record<string, Handler>>,
   { fault }: GrpcContext,
 ): Respond {
-  return ({ question, client, proven, namespace }) =>
+  return ({ request: question, client, identities, namespace }) =>
     new Promise((resolve) => {
       try {
         const { method: name, request } = codec('ForwardToMemberRequest').decode(question);
@@ -101,7 +101,7 @@ function respondWith(
         const call = {
           request: decoded(name, method, request),
           getPeer: () => client,
-          proven,
+          proven: identities,
           header: (header: string) => (header === NAMESPACE_HEADER ? namespace : undefined),
           getDeadline: () => Number.POSITIVE_INFINITY,
         };
@@ -110,7 +110,7 @@ function respondWith(
             codec('ForwardToMemberResponse').encode(
               problem === null
                 ? { response: method.responseSerialize(response as Outgoing<wire.StatusResponse>) }
-                : { problem: detailIn(problem.metadata) },
+                : { error: detailIn(problem.metadata) },
             ),
           ),
         );
@@ -133,7 +133,7 @@ function decoded(
 }
 
 function refusal(error: RollcallError): Buffer {
-  return codec('ForwardToMemberResponse').encode({ problem: errorDetail(error) });
+  return codec('ForwardToMemberResponse').encode({ error: errorDetail(error) });
 }
 
 function detailIn(metadata: Metadata): Outgoing<wire.ErrorDetail> {

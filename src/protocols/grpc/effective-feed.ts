@@ -23,7 +23,7 @@ import {
 
 export interface FeedStart {
   /** The flags of the first snapshot. */
-  readonly marked: boolean;
+  readonly resync: boolean;
   readonly isForeign: boolean;
   /** The subscriber has the registered instances of this revision, and needs no snapshot of it. */
   readonly registeredAt?: number;
@@ -71,7 +71,7 @@ export class EffectiveFeed {
     if (this.#isInSnapshot || this.outdated === undefined) return false;
     this.#view = undefined;
     this.#messages = undefined;
-    this.#start = { marked: true, isForeign: false };
+    this.#start = { resync: true, isForeign: false };
     return true;
   }
 
@@ -106,10 +106,10 @@ export class EffectiveFeed {
     this.#start = undefined;
     this.#view = view;
     if (from === undefined) {
-      const { marked = true, isForeign = false } = start ?? {};
+      const { resync = true, isForeign = false } = start ?? {};
       this.#settingsRevision = undefined;
       this.#isInSnapshot = true;
-      yield* effectiveSnapshotBytes(view.instances, { revision: set.revision, marked, isForeign });
+      yield* effectiveSnapshotBytes(view.instances, { revision: set.revision, resync, isForeign });
       this.#isInSnapshot = false;
     } else {
       const missed = set.since(from.changed);

@@ -14,7 +14,7 @@ export class ToldHistory {
   readonly #token: string;
   readonly #headers: Readonly<Record<string, string>>;
   /**
-   * The field `history`, which has one number in all streamed responses: in front of the first one it becomes a
+   * The field `cluster_epoch`, which has one number in all streamed responses: in front of the first one it becomes a
    * part of it, since protobuf joins messages that stand one behind the other.
    */
   readonly preface: Buffer;
@@ -22,7 +22,7 @@ export class ToldHistory {
   constructor(history: History) {
     this.#token = historyToken(history);
     this.#headers = { [HISTORY_HEADER]: this.#token };
-    this.preface = codec('StreamResponse').encode({ history: this.#token });
+    this.preface = codec('StreamResponse').encode({ clusterEpoch: this.#token });
   }
 
   /** The handler, whose answers and errors name the history. Unary calls meant for another one do not reach it. */

@@ -99,7 +99,7 @@ function writeEvent(writer: MessageWriter, event: TreeEvent): void {
 function writeOverride(writer: MessageWriter, field: number, override: Override): void {
   const start = writer.begin(field);
   writer.text(tags.OVERRIDE_ACTION, override.action);
-  writer.text(tags.OVERRIDE_WHO, override.who);
+  writer.text(tags.OVERRIDE_ACTOR, override.actor);
   writer.text(tags.OVERRIDE_REASON, override.reason);
   writer.uint(tags.OVERRIDE_UNTIL, override.until);
   writer.uint(tags.OVERRIDE_REVISION, override.revision);

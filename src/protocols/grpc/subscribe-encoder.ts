@@ -129,7 +129,7 @@ function changeMessage(change: RollChange): Outgoing<wire.InstanceChange> {
 
 const writer = new MessageWriter();
 
-type SnapshotFlags = Pick<ServiceSnapshot, 'marked' | 'isForeign'> & { readonly revision: number };
+type SnapshotFlags = Pick<ServiceSnapshot, 'resync' | 'isForeign'> & { readonly revision: number };
 
 const instanceBytes = madeOnce((instance: Instance) =>
   codec('Instance').encode(instanceMessage(instance)),
@@ -187,7 +187,7 @@ function snapshotBytes(
   const snapshot = writer.begin(tags.SUBSCRIBE_RESPONSE_SNAPSHOT);
   for (const instance of instances) writer.block(tags.INSTANCE_SNAPSHOT_INSTANCES, instance);
   writer.uint(tags.INSTANCE_SNAPSHOT_REVISION, flags.revision);
-  writer.uint(tags.INSTANCE_SNAPSHOT_MARKED, Number(flags.marked));
+  writer.uint(tags.INSTANCE_SNAPSHOT_RESYNC, Number(flags.resync));
   writer.uint(tags.INSTANCE_SNAPSHOT_MORE, Number(flags.more));
   writer.uint(tags.INSTANCE_SNAPSHOT_EPOCH_CHANGED, Number(flags.isForeign));
   writer.end(snapshot);

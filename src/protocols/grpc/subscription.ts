@@ -155,10 +155,10 @@ class Subscription extends AttachedCall {
   #startAt(delivery: Delivery): FeedStart {
     const { needsSnapshot } = this.#feed;
     if (delivery.type === 'snapshot')
-      return { marked: delivery.marked || needsSnapshot, isForeign: delivery.isForeign };
+      return { resync: delivery.resync || needsSnapshot, isForeign: delivery.isForeign };
     const isFirst = this.#watch.start === 'snapshot' && !this.#hasSnapshot;
     const start = {
-      marked: !isFirst,
+      resync: !isFirst,
       isForeign: this.#watch.start === 'foreign' && !this.#hasSnapshot,
     };
     if (delivery.type !== 'events' || !this.#hasRegistered || needsSnapshot) return start;

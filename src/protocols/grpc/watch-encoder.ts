@@ -32,11 +32,11 @@ type SnapshotDelivery = Delivery & { readonly type: 'snapshot' };
 
 /** WatchResponses of one part of a snapshot, cut so that none grows past what receivers take. */
 export function snapshotBytes(snapshot: SnapshotDelivery): Buffer[] {
-  const { revision, marked, isForeign: epochChanged, restarted } = snapshot;
+  const { revision, resync, isForeign: epochChanged, restarted } = snapshot;
   const parts = cutByBytes(snapshot.nodes);
   return parts.map((nodes, i) => {
     const complete = snapshot.complete && i === parts.length - 1;
-    const flags = { complete, marked, epochChanged, restarted: restarted && i === 0 };
+    const flags = { complete, resync, epochChanged, restarted: restarted && i === 0 };
     const message = { nodes: nodes.map(snapshotNodeMessage), revision, ...flags };
     return codec('WatchResponse').encode({ snapshot: message });
   });
@@ -71,8 +71,8 @@ function sizeOf({ path, data, override }: Sized): number {
   return NODE_BYTES + data.length + CHARACTER_BYTES * texts;
 }
 
-function textLength({ action, who, reason }: Override): number {
-  return action.length + who.length + reason.length;
+function textLength({ action, actor, reason }: Override): number {
+  return action.length + actor.length + reason.length;
 }
 
 /** Empty for what a watch does not carry, or what its reader need not know. */

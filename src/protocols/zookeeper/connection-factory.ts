@@ -92,7 +92,7 @@ const LOOK: Unnumbered<Request> = {
   type: 'read',
   query: { type: 'several', queries: RESERVED_PATHS.map((path) => ({ type: 'stat', path })) },
   consistency: 'linearizable',
-  floor: NO_INDEX,
+  minRevision: NO_INDEX,
 };
 
 /** Nodes like any other, which the first member that opens this door makes. Tries until they are there; what it gives ends the trying. */

@@ -80,7 +80,7 @@ export function askNothing(frame: Frame): ReadRequest {
 }
 
 export function read(query: Query, { id, floor }: Pick<Frame, 'id' | 'floor'>): ReadRequest {
-  return { type: 'read', id, timeoutMs: 0, query, consistency: 'session', floor };
+  return { type: 'read', id, timeoutMs: 0, query, consistency: 'session', minRevision: floor };
 }
 
 export function isChange({ type }: ZooKeeperRequest): boolean {

@@ -177,7 +177,7 @@ export const CERTAIN_READ: ReadRequest = {
   timeoutMs: 0,
   consistency: 'linearizable',
   query: { type: 'stat', path: ROOT },
-  floor: asRevision(0),
+  minRevision: asRevision(0),
 };
 
 /**
@@ -241,7 +241,7 @@ function harmOf(
   const isClosing = enforces(change) && rights.mode !== 'enforce';
   const own = rights.judge(identities, 'admin', ROOT);
   if (isClosing && !own.isAllowed)
-    return notApplied('DENIED', `not permitted: ${own.why}, and would be refused from then on`);
+    return notApplied('DENIED', `not permitted: ${own.reason}, and would be refused from then on`);
   const harm =
     (isClosing && !accepts?.strangersAsMembers ? describeOpenPorts(members()) : undefined) ??
     (accepts?.losses ? undefined : describeLosses(tree.previewRule(root, change)));

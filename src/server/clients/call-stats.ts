@@ -467,7 +467,7 @@ class SplitCalls {
       split,
       deniedReports,
       reports: [...(told?.reports ?? [])].map(([who, sides]) => ({
-        who,
+        identityHash: who,
         old: faredOf(sides.old),
         new: faredOf(sides.new),
       })),

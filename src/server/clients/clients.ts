@@ -246,8 +246,8 @@ export class Pulse {
       const watched = [...connection.watches.values()].map(({ channel }) => channel);
       const closed = watched.find((channel) => !mayWatch(rights, identities, channel))?.path;
       if (closed === undefined && rights.isKnown(identities, root)) continue;
-      const { why } = rights.judge(identities, 'read', closed ?? fullPath(root, SERVICES_ROOT));
-      const refused = this.#ports.gate.note(identities, why);
+      const { reason } = rights.judge(identities, 'read', closed ?? fullPath(root, SERVICES_ROOT));
+      const refused = this.#ports.gate.note(identities, reason);
       if (refused !== undefined) connection.push({ type: 'dismissed', why: refused });
     }
   }

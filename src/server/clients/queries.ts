@@ -324,8 +324,8 @@ function verdictOf(
   if (!verdict.isAllowed || permission === undefined) return verdict;
   if (tree.isListedAlone(path, identities, permission)) return verdict;
   if (tree.rights.judge(identities, 'admin', rootAbove(path), isWithin).isAllowed) return verdict;
-  const why = `${verdict.why}, but the access list of ${shownPath(path)} allows others only`;
-  return { isAllowed: false, why };
+  const reason = `${verdict.reason}, but the access list of ${shownPath(path)} allows others only`;
+  return { isAllowed: false, reason };
 }
 
 function limitsOf({ limit }: { readonly limit: number }, { identities }: Asker) {

@@ -34,8 +34,8 @@ export class Gate implements Access {
   problem(identities: readonly string[], verb: Verb, path: string): string | undefined {
     const { rights } = this.#state.tree;
     if (rights.mode === 'open') return undefined;
-    const { isAllowed, why } = rights.judge(identities, verb, path);
-    return isAllowed ? undefined : this.note(identities, why);
+    const { isAllowed, reason } = rights.judge(identities, verb, path);
+    return isAllowed ? undefined : this.note(identities, reason);
   }
 
   allows(identities: readonly string[], verb: Verb, path: string): boolean {

@@ -65,8 +65,9 @@ export class Reads {
   add(slot: Slot, request: ReadRequest): void {
     this.track(slot);
     const isLinearizable = request.consistency === 'linearizable';
-    if (!isLinearizable) this.#place(slot, request.floor);
-    if (isLinearizable || request.floor > this.#ports.state.tree.revision) this.#unasked.push(slot);
+    if (!isLinearizable) this.#place(slot, request.minRevision);
+    if (isLinearizable || request.minRevision > this.#ports.state.tree.revision)
+      this.#unasked.push(slot);
   }
 
   addWatch(slot: Slot, request: WatchStart): void {
@@ -147,8 +148,8 @@ export class Reads {
       this.#place(slot, Math.min(start, index));
     } else if (work?.consistency !== 'session') {
       this.#place(slot, index);
-    } else if (work.floor > index) {
-      slot.work = { ...work, floor: index };
+    } else if (work.minRevision > index) {
+      slot.work = { ...work, minRevision: index };
       this.#place(slot, index);
     }
   }
@@ -181,7 +182,7 @@ export class Reads {
     const { work, connection } = slot;
     const { revision } = this.#ports.state.tree;
     if (work?.type === 'read') {
-      if (work.floor <= revision) this.#perform(slot);
+      if (work.minRevision <= revision) this.#perform(slot);
     } else if (work !== undefined && startOf(work) <= revision) {
       // The answer that the watch has begun must leave before its first events.
       if (connection.isNext(slot)) this.#perform(slot);

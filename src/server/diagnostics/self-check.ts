@@ -7,7 +7,7 @@ import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setImmediate as pause } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
 import { parseHostPort } from '../../lib/net/address.js';
-import type { MemberDiagnostics, Way } from '../../model/diagnostics.js';
+import type { MemberDiagnostics, PeerProbe } from '../../model/diagnostics.js';
 import type { RecentLog } from '../../model/log-buffer.js';
 import type { Tree } from '../../state/state-machine.js';
 import { createFileDisk } from '../../storage/file-disk.js';
@@ -79,7 +79,7 @@ async function examine(ports: Omit<ExaminerPorts, 'metrics'>): Promise<MemberDia
     memory: readMemory(),
     load: { average: loadavg()[0]!, processors: availableParallelism(), eventLoopLagMs },
     disk: { freeBytes, totalBytes, ...writes },
-    ways,
+    peerProbes: ways,
     certificateError: config.tls?.source.problem ?? '',
   };
 }
@@ -108,13 +108,13 @@ const WAY_MS_MAX = 1_000;
 /** Tried at once, two ports each: their connections take descriptors that clients may need. */
 const MEMBERS_AT_ONCE = 8;
 
-type Port = Pick<Way, 'member' | 'port' | 'address'>;
+type Port = Pick<PeerProbe, 'member' | 'port' | 'address'>;
 
 /**
  * Whether this member reaches the ports of the others: a link between two members says nothing of the way back.
  * `self`: name of the member that asks.
  */
-export async function tryWays(members: readonly MemberView[], self: string): Promise<Way[]> {
+export async function tryWays(members: readonly MemberView[], self: string): Promise<PeerProbe[]> {
   const ports = members.flatMap(({ status, configuredAddress }): Port[] => {
     const { name: member, peerAddress, clientAddress } = status;
     if (member === self) return [];
@@ -123,20 +123,20 @@ export async function tryWays(members: readonly MemberView[], self: string): Pro
       ? [peer]
       : [peer, { member, port: 'client', address: clientAddress }];
   });
-  const ways: Way[] = [];
+  const ways: PeerProbe[] = [];
   for (let i = 0; i < ports.length; i += 2 * MEMBERS_AT_ONCE)
     ways.push(...(await Promise.all(ports.slice(i, i + 2 * MEMBERS_AT_ONCE).map(tryWay))));
   return ways;
 }
 
-function tryWay(port: Port): Promise<Way> {
+function tryWay(port: Port): Promise<PeerProbe> {
   const place = parseHostPort(port.address);
-  if (place === undefined) return Promise.resolve({ ...port, ms: 0, problem: 'not HOST:PORT' });
+  if (place === undefined) return Promise.resolve({ ...port, ms: 0, error: 'not HOST:PORT' });
   const startedMs = performance.now();
   return new Promise((resolve) => {
-    const end = (problem: string): void => {
+    const end = (error: string): void => {
       socket.destroy();
-      resolve({ ...port, ms: performance.now() - startedMs, problem });
+      resolve({ ...port, ms: performance.now() - startedMs, error });
     };
     const socket = connect(place);
     socket.setTimeout(WAY_MS_MAX, () => end(`no answer within ${WAY_MS_MAX} ms`));
@@ -176,7 +176,7 @@ async function timeWrites(directory: string) {
   );
   const written = write().catch((error: Error) => error.message);
   /** Why they could not be made, or not in time; empty: they were. */
-  const problem = await Promise.race([written, late]);
+  const error = await Promise.race([written, late]);
   /** The shortest first. */
-  return { writesMs: [...writesMs].sort((a, b) => a - b), problem };
+  return { writesMs: [...writesMs].sort((a, b) => a - b), error };
 }

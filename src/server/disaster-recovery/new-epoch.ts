@@ -51,8 +51,13 @@ export async function writeNextHistory(
   const { name, configuration, last } = holding;
   const self = createSelf(name, configuration, ({ id }) => id === holding.memberId);
   const lost = configuration.voters.map((voter) => voter.name).join(', ');
-  const why = `a majority of ${lost} was lost`;
-  const act = { action: 'recover', subject: `generation ${history.generation}`, who, why } as const;
+  const reason = `a majority of ${lost} was lost`;
+  const act = {
+    action: 'recover',
+    subject: `generation ${history.generation}`,
+    actor: who,
+    reason,
+  } as const;
   const alone = aloneAfter(configuration, self, act);
   tree.reconfigure(alone, { revision: index, term: last.term, time: nowMs });
   const snapshot = { index, term: last.term, configuration: alone };
@@ -91,7 +96,7 @@ export function aloneAfter(
     voters: [self],
     learners: [],
     ...(barred.length > 0 && { barred }),
-    ...(act && { act: { ...act, why: act.why.slice(0, WHY_LENGTH_MAX) } }),
+    ...(act && { act: { ...act, reason: act.reason.slice(0, WHY_LENGTH_MAX) } }),
   };
 }
 

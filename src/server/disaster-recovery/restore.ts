@@ -100,10 +100,10 @@ function historyOf({ cluster, history }: BackupHead, { self, nowMs, replaces }: 
   return { lineage: history.lineage, generation, mark: drawMark() };
 }
 
-function actOf({ cluster, member, takenMs, meta }: BackupHead, who: string) {
+function actOf({ cluster, member, takenMs, meta }: BackupHead, actor: string) {
   const taken = new Date(takenMs).toISOString();
-  const why = `backup that ${member} gave at ${taken}, revision ${meta.snapshot.index}`;
-  return { action: 'restore', subject: cluster, who, why } as const;
+  const reason = `backup that ${member} gave at ${taken}, revision ${meta.snapshot.index}`;
+  return { action: 'restore', subject: cluster, actor, reason } as const;
 }
 
 interface Passed {

@@ -6,14 +6,14 @@ import { decodeSpec, SERVICES_ROOT } from '../../codec/instance.js';
 import { Fifo } from '../../lib/collections/queue.js';
 import type { DepartureReason } from '../../model/audit-records.js';
 import {
+  type AttributeName,
   type BulkChangeEvent,
+  type BulkChangeKind,
+  type CommonAttribute,
   type LeaderEvent,
   MOVEMENT_OF,
-  type Movement,
-  type Share,
   type Timeline,
   TRAITS,
-  type Trait,
 } from '../../model/cluster-events.js';
 import type { TreeEvent } from '../../model/event.js';
 import { NO_INDEX, type Revision } from '../../model/ids.js';
@@ -41,7 +41,7 @@ export class RecentEvents {
   #begun = 0;
   readonly #leavers = new Leavers();
   /** Those that may still grow. */
-  readonly #latest = new Map<Movement, Crowd>();
+  readonly #latest = new Map<BulkChangeKind, Crowd>();
   readonly #leaders = new Fifo<LeaderEvent>();
   /** What was applied, or found in the record, so far. */
   #seen: Revision = NO_INDEX;
@@ -136,7 +136,7 @@ export class RecentEvents {
     return { name: `${service}/${id}`, time, revision, traits };
   }
 
-  #add(type: Movement, mover: Mover, isPartial = false): void {
+  #add(type: BulkChangeKind, mover: Mover, isPartial = false): void {
     const latest = this.#latest.get(type);
     const isSame = latest?.takes(mover) === true;
     if (isSame) latest.add(mover);
@@ -144,7 +144,7 @@ export class RecentEvents {
     if (type !== 'joined') this.#leavers.add(mover.name, crowd.number);
   }
 
-  #begin(type: Movement, first: Mover, isPartial: boolean): Crowd {
+  #begin(type: BulkChangeKind, first: Mover, isPartial: boolean): Crowd {
     const crowd = new Crowd(this.#begun++, type, first, isPartial);
     this.#latest.set(type, crowd);
     this.#crowds.push(crowd);
@@ -264,7 +264,7 @@ const SHARES_MAX = 3;
 /** Past CROWD_SAMPLE_MAX, one of so many is looked at. */
 const SAMPLED_OF = 16;
 
-type Traits = { readonly [Name in Trait]?: string | undefined };
+type Traits = { readonly [Name in AttributeName]?: string | undefined };
 
 interface Mover {
   /** "service/id". */
@@ -276,7 +276,10 @@ interface Mover {
 }
 
 type Facts = {
-  -readonly [Name in keyof Omit<BulkChangeEvent, 'names' | 'shares'>]: BulkChangeEvent[Name];
+  -readonly [Name in keyof Omit<
+    BulkChangeEvent,
+    'names' | 'commonAttributes'
+  >]: BulkChangeEvent[Name];
 };
 
 /**
@@ -288,10 +291,10 @@ class Crowd {
   readonly number: number;
   readonly #facts: Facts;
   readonly #names: string[] = [];
-  readonly #shares = new Map<Trait, Map<string, number>>();
+  readonly #shares = new Map<AttributeName, Map<string, number>>();
   #event: BulkChangeEvent | undefined;
 
-  constructor(number: number, type: Movement, first: Mover, isPartial: boolean) {
+  constructor(number: number, type: BulkChangeKind, first: Mover, isPartial: boolean) {
     this.number = number;
     const { time, revision } = first;
     this.#facts = { type, time, until: time, revision, count: 0, sample: 0, isPartial };
@@ -322,12 +325,12 @@ class Crowd {
   /** Worked out once for all that ask before somebody joins the crowd. */
   get event(): BulkChangeEvent {
     const shares = () => [...this.#shares].flatMap(([trait, counts]) => largest(trait, counts));
-    this.#event ??= { ...this.#facts, names: [...this.#names], shares: shares() };
+    this.#event ??= { ...this.#facts, names: [...this.#names], commonAttributes: shares() };
     return this.#event;
   }
 
   /** Values past the bound are not told apart: then there is nothing that they share. */
-  #note(trait: Trait, value: string): void {
+  #note(trait: AttributeName, value: string): void {
     if (value.length > TRAIT_CHARACTERS_MAX) return;
     let counts = this.#shares.get(trait);
     if (counts === undefined) {
@@ -339,9 +342,9 @@ class Crowd {
   }
 }
 
-function largest(trait: Trait, counts: ReadonlyMap<string, number>): Share[] {
+function largest(name: AttributeName, counts: ReadonlyMap<string, number>): CommonAttribute[] {
   return [...counts]
     .sort(([, a], [, b]) => b - a)
     .slice(0, SHARES_MAX)
-    .map(([value, count]) => ({ trait, value, count }));
+    .map(([value, count]) => ({ name, value, count }));
 }

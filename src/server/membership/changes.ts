@@ -126,7 +126,7 @@ export class MemberChanges {
     this.#steppedAtMs = nowMs;
     if (!raft.isReady) return;
     const own = planOwn(this.#cluster());
-    const plan = own && signed(own, { who: this.#signature, why: '' });
+    const plan = own && signed(own, { actor: this.#signature, reason: '' });
     if (plan?.type === 'change') this.#propose(plan.next);
   }
 

@@ -340,7 +340,7 @@ function change(
   [action, subject]: Act,
 ): Plan {
   const { self } = cluster;
-  const next = { ...wanted, act: { action, subject, who: '', why: '' } };
+  const next = { ...wanted, act: { action, subject, actor: '', reason: '' } };
   const isAwake = ({ id }: ConfiguredMember) => id === self || cluster.isAwake(id);
   const awake = next.voters.filter(isAwake).length;
   const needed = quorumSize(next.voters.length);

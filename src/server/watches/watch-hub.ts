@@ -246,7 +246,7 @@ class CatchUp {
   /** At once when nothing is in the way, else when the connection catches up. */
   beginSnapshot(watch: Watch, why: 'snapshot' | 'foreign'): void {
     const isForeign = why === 'foreign';
-    watch.scan = { cursor: undefined, marked: isForeign, isForeign, restarted: false };
+    watch.scan = { cursor: undefined, resync: isForeign, isForeign, restarted: false };
     lag(watch, this.#tree.revision);
     const { subscriber } = watch;
     if (!subscriber.isBlocked && subscriber.laggingCount === 1 && subscriber.hasRoom)
@@ -279,7 +279,7 @@ class CatchUp {
     if (scan === undefined) this.#resynced();
     watch.scan = {
       cursor: undefined,
-      marked: scan?.marked ?? true,
+      resync: scan?.resync ?? true,
       isForeign: scan?.isForeign ?? false,
       restarted: scan !== undefined,
     };
@@ -337,13 +337,13 @@ class CatchUp {
    */
   #showPage(watch: Watch): void {
     const { subscriber, id, channel } = watch;
-    const { cursor, marked, isForeign, restarted } = watch.scan!;
+    const { cursor, resync, isForeign, restarted } = watch.scan!;
     const { nodes, next } = readPage(this.#tree, channel, cursor, subscriber.speaker);
     const { revision } = this.#tree;
     const complete = next === undefined;
-    const shown = { nodes, revision, complete, marked, isForeign, restarted };
+    const shown = { nodes, revision, complete, resync, isForeign, restarted };
     subscriber.pushPage({ type: 'snapshot', watch: id, ...shown }, bytesOf(nodes));
-    watch.scan = complete ? undefined : { cursor: next, marked, isForeign, restarted: false };
+    watch.scan = complete ? undefined : { cursor: next, resync, isForeign, restarted: false };
     if (complete) return caughtUp(watch);
     lag(watch, revision);
     // To the end of the line: other watches are shown their next page first.

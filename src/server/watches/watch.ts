@@ -70,7 +70,7 @@ export interface Watch {
 export interface Scan {
   /** undefined: nothing of it was shown yet. */
   readonly cursor: string | undefined;
-  readonly marked: boolean;
+  readonly resync: boolean;
   /** Marked because the reader came from another history. */
   readonly isForeign: boolean;
   /** Pages of an earlier scan were shown, and are void. */

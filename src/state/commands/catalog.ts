@@ -71,7 +71,7 @@ export function applyDeregister(body: Deregister, work: Work): Outcome {
   if (node === undefined) return refused('NO_NODE', path);
   const isAny = body.incarnation === NO_INDEX;
   if (!isAny && node.stat.incarnation !== body.incarnation) return refused('REPLACED', path);
-  const isOperator = body.who !== '';
+  const isOperator = body.actor !== '';
   const isOthers = isOperator || isFree(node, work);
   const isAllowed = isOwn(node, work) || (isOthers && work.may(DELETE, node.parent!));
   if (!isAllowed) return refused('DENIED', path);
@@ -129,8 +129,8 @@ export function isTakenOff(override: Override | undefined, time: number): overri
   return override.until === 0 || override.until > time;
 }
 
-function describeTakenOff({ who, reason, until }: Override, time: number): string {
-  const by = who === '' ? 'an operator' : who;
+function describeTakenOff({ actor, reason, until }: Override, time: number): string {
+  const by = actor === '' ? 'an operator' : actor;
   const why = reason === '' ? '' : ` (${reason})`;
   const howLong =
     until === 0 ? 'until that is lifted' : `for another ${Math.ceil((until - time) / 1000)} s`;

@@ -15,7 +15,7 @@ const ACTIONS: Readonly<Record<SetOverride['action'], AuditAction>> = {
 
 /** Taking an instance off deletes it and keeps its id from registering until lifted. */
 export function applyOverride(body: SetOverride, work: Work): Done | Refused {
-  const { service, id, action, who, reason, until } = body;
+  const { service, id, action, actor, reason, until } = body;
   const { overrides } = work.state;
   const path = instancePath(service, id);
   if (!mayOverride(body, work)) return refused('DENIED', path);
@@ -27,9 +27,9 @@ export function applyOverride(body: SetOverride, work: Work): Done | Refused {
       `there are ${overrides.size} overrides, and ${OVERRIDES_MAX} is the limit: lift others first`,
     );
   } else {
-    overrides.set(service, id, { action, who, reason, until, revision: work.revision });
+    overrides.set(service, id, { action, actor, reason, until, revision: work.revision });
   }
-  work.audit(ACTIONS[action], `${service}/${id}`, { who, why: reason });
+  work.audit(ACTIONS[action], `${service}/${id}`, { actor, reason });
   if (action === 'deregister') work.state.suspects.remove(path);
   show(body, action === 'deregister', work);
   return DONE;
@@ -48,8 +48,8 @@ export function applyExpireOverride(body: ExpireOverride, work: Work): Done {
   if (override?.revision !== body.revision) return DONE;
   work.state.overrides.lift(path);
   work.audit('overrideExpired', `${body.service}/${body.id}`, {
-    who: override.who,
-    why: override.reason,
+    actor: override.actor,
+    reason: override.reason,
   });
   show(body, false, work);
   return DONE;

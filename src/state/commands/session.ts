@@ -108,10 +108,10 @@ export function applyReview({ session: id }: ReviewSession, work: Work): Done {
   if (session === undefined) return DONE;
   const { rights } = work.state;
   const { isSession, nodes } = lostBy(session, rights, work.time);
-  const why = rights.hasExpiredToken(session.identities, work.time)
+  const reason = rights.hasExpiredToken(session.identities, work.time)
     ? TOKEN_EXPIRED
     : `${session.identities.at(-1)} may no longer register it`;
-  work.hand = { who: '', why };
+  work.hand = { actor: '', reason };
   if (isSession) endSession(session, 'denied', work);
   else for (const node of inOrder(nodes)) work.delete(node, 'denied');
   return DONE;

@@ -205,8 +205,11 @@ export class Rights {
    */
   judge(identities: readonly string[], verb: Verb, path: string, isWithin = false): Verdict {
     const held = this.#held(identities, verb, path, isWithin);
-    if (held === undefined) return { isAllowed: false, why: lacking(identities, verb, path) };
-    return { isAllowed: true, why: `${held.holder} has role ${held.role}, which may ${held.text}` };
+    if (held === undefined) return { isAllowed: false, reason: lacking(identities, verb, path) };
+    return {
+      isAllowed: true,
+      reason: `${held.holder} has role ${held.role}, which may ${held.text}`,
+    };
   }
 
   may(identities: readonly string[], verb: Verb, path: string): boolean {

@@ -59,7 +59,7 @@ function displacesStatic(body: Register, { state }: Work): boolean {
  */
 export function claimProblem(body: Deregister | UpdateInstance, work: Work): Refused | undefined {
   const path = servicePath(body.service);
-  const isOperator = body.incarnation === NO_INDEX || ('who' in body && body.who !== '');
+  const isOperator = body.incarnation === NO_INDEX || ('actor' in body && body.actor !== '');
   if (isOperator) return lacking(work, 'operate', path);
   const unregistered = lacking(work, 'register', path);
   if (!isOthers(body, work)) return unregistered;
@@ -157,6 +157,6 @@ function isForAll({ scheme, id, permissions }: AclEntry): boolean {
 }
 
 function lacking(work: Work, verb: Verb, path: string): Refused | undefined {
-  const { isAllowed, why } = work.state.rights.judge(work.envelope.identities, verb, path);
-  return isAllowed ? undefined : refused('DENIED', why);
+  const { isAllowed, reason } = work.state.rights.judge(work.envelope.identities, verb, path);
+  return isAllowed ? undefined : refused('DENIED', reason);
 }

@@ -48,7 +48,7 @@ export function historyOf({ clusterId, generation, mark }: HistoryMessage): Hist
 export interface MeetMessage extends HistoryMessage {
   readonly name: string;
   readonly memberId: string;
-  readonly founders: readonly InitialMemberMessage[];
+  readonly initialMembers: readonly InitialMemberMessage[];
   readonly protocolVersion: number;
   /** Empty: asked by somebody who only wants to know who is there. */
   readonly clusterName: string;
@@ -89,14 +89,14 @@ export interface JoinAnswerMessage {
 }
 
 export interface AskMessage extends HistoryMessage {
-  readonly question: Uint8Array;
+  readonly request: Uint8Array;
   readonly client: string;
-  readonly proven: readonly string[];
+  readonly identities: readonly string[];
   readonly namespace: string;
 }
 
 export interface AskAnswerMessage {
-  readonly answer: Uint8Array;
+  readonly response: Uint8Array;
 }
 
 type PeerMethods = {
@@ -284,7 +284,7 @@ export async function askPeer(question: PassedQuestion, asking: Asking): Promise
     stopWaiting = afterSilence(timeoutMs, () => reject(new RollcallError('UNAVAILABLE', text)));
   });
   try {
-    return (await Promise.race([asked, silent])).answer;
+    return (await Promise.race([asked, silent])).response;
   } finally {
     stopWaiting();
   }
@@ -292,12 +292,12 @@ export async function askPeer(question: PassedQuestion, asking: Asking): Promise
 
 /** Never rejects: what goes wrong is told to whoever asks. */
 export async function answerPeer(
-  { question, client, proven, namespace }: AskMessage,
+  { request, client, identities, namespace }: AskMessage,
   asked: (question: PassedQuestion) => Promise<Uint8Array>,
   answer: sendUnaryData<AskAnswerMessage>,
 ): Promise<void> {
   try {
-    answer(null, { answer: await asked({ question, client, proven, namespace }) });
+    answer(null, { response: await asked({ request, client, identities, namespace }) });
   } catch (error) {
     answer({ code: status.UNAVAILABLE, details: (error as Error).message });
   }

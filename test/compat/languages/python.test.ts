@@ -30,8 +30,12 @@ test('Python holds a place, reads, is told, and leaves within its grace when kil
   const watcher = python.start(second, 'subscribe', 'web');
   await watcher.until((line) => 'snapshot' in line);
   const holder = python.start(first, 'hold', 'web', '8080');
-  const held = await holder.until(({ hold }) => hold === 'HELD');
-  expect(held).toEqual({ hold: 'HELD', id: '127.0.0.1-8080', url: 'http://127.0.0.1:8080' });
+  const held = await holder.until(({ status }) => status === 'REGISTERED');
+  expect(held).toEqual({
+    status: 'REGISTERED',
+    id: '127.0.0.1-8080',
+    url: 'http://127.0.0.1:8080',
+  });
   const id = held.id as string;
   const isOf = (change: string) => (line: Line) => line.change === change && line.id === id;
   await watcher.until(isOf('JOIN'));

@@ -93,7 +93,7 @@ async function statesOf(service: string): Promise<readonly string[]> {
   const states: string[] = [];
   let isFollowing = false;
   void (async () => {
-    for await (const event of client.roll(service, { signal: over.signal })) {
+    for await (const event of client.watchInstances(service, { signal: over.signal })) {
       isFollowing ||= event.type === 'snapshot';
       if (event.type === 'change') states.push(event.instance.state);
     }

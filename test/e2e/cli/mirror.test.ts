@@ -25,7 +25,7 @@ test('the next in line takes over when a mirror is killed, and no instance leave
 
   const seen: string[] = [];
   const watching = (async () => {
-    for await (const event of target.roll('web'))
+    for await (const event of target.watchInstances('web'))
       if ('instance' in event) seen.push(`${event.type} ${event.instance.id}`);
   })();
   const first = processes.start('mirror', place, '--as', 'old');

@@ -113,7 +113,7 @@ test('reports roll back while the command runs, and the command is terminated', 
     picked.report(picked.instance.id === '8' && ++calls % 3 === 0 ? 'error' : 'ok', 1);
   }
   await caller.close();
-  expect(await end).toMatchObject({ state: 'returned', why: mentioning('4xx', 'median') });
+  expect(await end).toMatchObject({ state: 'returned', reason: mentioning('4xx', 'median') });
   expect(() => process.kill(pid, 0)).toThrow();
 });
 
@@ -125,7 +125,7 @@ test('an interrupted leader terminates its command without a rollback, and its s
   await expect(end).rejects.toMatchObject({ code: 'ABORTED' });
   expect(() => process.kill(pid, 0)).toThrow();
   expect(await stored()).toMatchObject({ state: 'running', split: { weight: 50 } });
-  expect(await lead('exit 4')).toMatchObject({ why: mentioning('code 4 at 50 %') });
+  expect(await lead('exit 4')).toMatchObject({ reason: mentioning('code 4 at 50 %') });
 });
 
 test('a rollout that was started with --verify cannot be resumed, joined or led without it', async () => {

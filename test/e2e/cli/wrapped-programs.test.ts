@@ -60,7 +60,7 @@ const stateOf = async (service: string): Promise<string | undefined> =>
 /** States as they change, then why it left. */
 async function tellingOf(service: string): Promise<readonly string[]> {
   const told: string[] = [];
-  for await (const event of client.roll(service)) {
+  for await (const event of client.watchInstances(service)) {
     if (event.type === 'change') told.push(event.instance.state);
     if (event.type !== 'leave') continue;
     told.push(event.reason);

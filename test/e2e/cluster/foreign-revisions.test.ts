@@ -151,12 +151,12 @@ test(
     await fill(unknowing, 'new');
     const watch = { path: '/here', afterRevision: revision };
     const subscribe = { service: 'new', afterRevision: revision };
-    const anew = { marked: true, epochChanged: true };
+    const anew = { resync: true, epochChanged: true };
     const expectTruth = async (caller: Caller) => {
-      const { snapshot, history } = await caller.first(Tree.Watch, watch);
+      const { snapshot, clusterEpoch } = await caller.first(Tree.Watch, watch);
       expect(snapshot).toMatchObject(anew);
       expect(snapshot!.nodes[0]!.node!.data.toString()).toBe('new');
-      expect(history).not.toBe(page.history);
+      expect(clusterEpoch).not.toBe(page.history);
       const roll = await caller.first(Catalog.Subscribe, subscribe);
       expect(roll.snapshot).toMatchObject(anew);
       expect(roll.snapshot!.instances).toHaveLength(3);
@@ -166,7 +166,7 @@ test(
       await expectTruth(caller);
       const rest = caller.ask(Catalog.Instances, { ...instances, after });
       await expect(rest).rejects.toMatchObject({ code: 'WRONG_CLUSTER' });
-      const read = { path: '/here', consistency: 1, floor: revision };
+      const read = { path: '/here', consistency: 1, minRevision: revision };
       const answer = caller.ask(Tree.Get, read);
       if (caller === knowing) await expect(answer).rejects.toMatchObject({ code: 'WRONG_CLUSTER' });
       else expect((await answer).message.node!.data.toString()).toBe('new');

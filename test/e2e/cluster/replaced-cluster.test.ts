@@ -49,7 +49,7 @@ test.each([1, 3])(
     );
     const marked: boolean[] = [];
     caller.watch('/services/web', { scope: 'children' }).subscribe((event) => {
-      if (event.type === 'snapshot') marked.push(event.marked);
+      if (event.type === 'snapshot') marked.push(event.resync);
     });
     await until(() => marked.length === 1, 'it is watched');
     await cluster.killAll();
@@ -68,9 +68,9 @@ test.each([1, 3])(
     await until(() => view.instances.length === 2, 'it goes on');
     const ids = view.instances.map(({ id }) => id);
     expect([ids, view.state, view.ageMs]).toEqual([['new', 'newer'], 'LIVE', 0]);
-    const { instances, history } = await caller.instances('web');
+    const { instances, clusterEpoch } = await caller.instances('web');
     expect(instances.map(({ id }) => id)).toEqual(ids);
-    expect(caller.describe().history).toBe(history);
+    expect(caller.describe().clusterEpoch).toBe(clusterEpoch);
     const after = states.slice(states.findIndex((each) => each.startsWith('STALE')));
     expect(after.filter((each) => each.startsWith('LIVE') && each.includes('old'))).toEqual([]);
     expect(marked).toEqual([false, true]);

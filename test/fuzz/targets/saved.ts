@@ -23,7 +23,7 @@ function made(id: string, fields: Partial<Instance> = {}): Instance {
 
 const OVERRIDE = {
   action: 'drain',
-  who: 'w',
+  actor: 'w',
   reason: 'r',
   until: 0,
   revision: asRevision(6),
@@ -38,7 +38,7 @@ function saved(instances: readonly Instance[]): SavedRoll {
     version: 1,
     revision: 3,
   };
-  return { history: 'c.1', revision: 8, currentAt: 1_700_000_000_000, settings, instances };
+  return { clusterEpoch: 'c.1', revision: 8, currentAt: 1_700_000_000_000, settings, instances };
 }
 
 const encode = (roll: SavedRoll): Buffer => Buffer.concat([...encodeRoll(SUBJECT, roll)]);

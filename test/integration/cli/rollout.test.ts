@@ -69,7 +69,7 @@ test('a version that fails is taken back in one write, and the next who leads fi
   const signal = AbortSignal.timeout(15_000);
   const ends = await Promise.all([conduct(host, signal), conduct(host, signal)]);
   for (const end of ends) expect(end).toMatchObject({ state: 'returned', split: { weight: 0 } });
-  expect(ends[0]!.why).toMatch(/\d+ .* \d+ .*%/);
+  expect(ends[0]!.reason).toMatch(/\d+ .* \d+ .*%/);
   expect(seen).toEqual(['running']);
   expect(splitOf(await settings())?.weight).toBe(0);
 });
@@ -136,7 +136,7 @@ test('it is paused, goes on and is taken back from anywhere, and who leads it en
   await vi.waitFor(() => expect(seen).toEqual(['running', 'paused']), 5_000);
   await alter(client, service, to('running'));
   await alter(client, service, back('too slow'));
-  expect(await end).toMatchObject({ state: 'returned', why: 'too slow', split: { weight: 0 } });
+  expect(await end).toMatchObject({ state: 'returned', reason: 'too slow', split: { weight: 0 } });
   expect(await rejection(alter(client, service, to('running')))).toMatchInlineSnapshot(
     `"the rollout of version=8 is over: it was taken back"`,
   );

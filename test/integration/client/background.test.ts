@@ -48,7 +48,7 @@ async function holdEverything(client: Client) {
   const watch = client.watch('/held', { scope: 'subtree' });
   const followed = session.watch('/held');
   followed.subscribe(() => undefined);
-  const events = client.roll('held')[Symbol.asyncIterator]();
+  const events = client.watchInstances('held')[Symbol.asyncIterator]();
   await events.next();
   return { session, registration, fixed, discovery, watch, followed };
 }

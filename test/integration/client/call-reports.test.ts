@@ -43,7 +43,7 @@ test('a thousand calls of three callers are counted exactly, and told by any mem
       ),
     ),
   );
-  const { services, instances, minutes, silent } = await until(
+  const { services, instances, minutes, unreachableMembers } = await until(
     (calls) => calls.services[0]?.requests === 1_000,
   );
   expect(services).toMatchObject([{ service: 'web', failures: 100, maxMs: 1_000 }]);
@@ -57,7 +57,7 @@ test('a thousand calls of three callers are counted exactly, and told by any mem
     rows.reduce((all, { requests }) => all + requests, 0);
   expect(sum(instances)).toBe(1_000);
   expect(sum(minutes)).toBe(1_000);
-  expect(silent).toEqual([]);
+  expect(unreachableMembers).toEqual([]);
   expect((await client.calls()).services).toEqual(services);
 });
 

@@ -36,7 +36,7 @@ describe('on the way to another member', () => {
     await time.advance(100);
     await read;
     const sent = cluster.member(B).frames.flatMap(({ operations = [] }) => operations);
-    expect(sent.find(({ get }) => get !== undefined)!.get).toMatchObject({ floor: seen });
+    expect(sent.find(({ get }) => get !== undefined)!.get).toMatchObject({ minRevision: seen });
   });
 
   test('a watch that is turned away passes for live no longer', async () => {

@@ -44,7 +44,7 @@ const CYCLE: Record<string, (client: Client) => Promise<unknown>> = {
     await watch.close();
   },
   'rolls that are left': async (client) => {
-    for await (const _ of client.roll('s', { signal })) break;
+    for await (const _ of client.watchInstances('s', { signal })) break;
   },
   'states that are left': async (client) => {
     for await (const _ of client.states({ signal })) break;

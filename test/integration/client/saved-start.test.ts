@@ -86,7 +86,7 @@ test('what a client leaves is of its cluster, at a revision, of a time', async (
   await leave(cacheDir);
   const { roll } = (await new RollFiles(cacheDir).read(SUBJECT))!;
   const { clusterId } = await client(cluster.endpoints, {}).status();
-  expect(roll!.history).toBe(`${clusterId}.1`);
+  expect(roll!.clusterEpoch).toBe(`${clusterId}.1`);
   expect(roll!.instances.map(({ id }) => id).sort()).toEqual(['i1', 'i2']);
   expect(roll!.revision).toBeGreaterThan(0);
   expect(Math.abs(Date.now() - roll!.currentAt)).toBeLessThan(60_000);

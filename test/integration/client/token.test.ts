@@ -68,10 +68,10 @@ test.each([
 });
 
 test('the audit says who changed the members, whatever he calls himself', async () => {
-  await admin.admin.setVoters(3, { who: 'ann as cert:ann' });
+  await admin.admin.setVoters(3, { actor: 'ann as cert:ann' });
   const acts = admin.admin.audit();
   const { value } = await acts[Symbol.asyncIterator]().next();
-  expect(value).toMatchObject({ action: 'memberVoters', who: 'ann as cert:ann as member:a' });
+  expect(value).toMatchObject({ action: 'memberVoters', actor: 'ann as cert:ann as member:a' });
 });
 
 test('a token whose whole name cannot be told is not made, and none is replaced for it', async () => {

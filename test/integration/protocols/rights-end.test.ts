@@ -78,10 +78,10 @@ test('a value that its reader may not read yet says so, and is there once he may
   const client = cluster.connect({ token: server, timeoutMs: PATIENCE_MS });
   await using limits = client.value('/config/limits');
   await expect(limits.ready()).rejects.toMatchObject({ code: 'DENIED' });
-  expect([limits.state, limits.problem?.code]).toEqual(['PENDING', 'DENIED']);
+  expect([limits.state, limits.error?.code]).toEqual(['PENDING', 'DENIED']);
   await ann.admin.access.setRole('web', ['register web', 'read /config']);
   await expect.poll(() => limits.value, { timeout: PATIENCE_MS }).toBe('1');
-  expect([limits.state, limits.problem]).toEqual(['LIVE', undefined]);
+  expect([limits.state, limits.error]).toEqual(['LIVE', undefined]);
 });
 
 test('who waits for a lock is back in line once he may be, and has it when his turn comes', async () => {
@@ -94,9 +94,9 @@ test('who waits for a lock is back in line once he may be, and has it when his t
   const waiting = lock.acquire();
   await until(async () => (await ann.list('/locks/a')).nodes.length === 2, 'he stands in line');
   await access.setRoles('token:worker', ['caller']);
-  await until(() => lock.problem?.code === 'DENIED', 'he is told');
+  await until(() => lock.error?.code === 'DENIED', 'he is told');
   await access.setRoles('token:worker', ['worker']);
-  await until(() => lock.problem === undefined, 'he is let in again');
+  await until(() => lock.error === undefined, 'he is let in again');
   await held.release();
   await (await waiting).release();
 });
@@ -113,12 +113,12 @@ test('so is who stands for election, or watches who leads, also when he was neve
     for await (const leader of watched.observe()) leaders.push(String(leader?.value));
   })();
   const led = election.run(async () => 'done', { value: 'worker' });
-  await until(() => election.problem?.code === 'DENIED', 'who stands is told');
-  await until(() => watched.problem?.code === 'DENIED', 'who watches is told');
+  await until(() => election.error?.code === 'DENIED', 'who stands is told');
+  await until(() => watched.error?.code === 'DENIED', 'who watches is told');
   await access.setRole('worker', ['read /locks', 'write /locks']);
   expect(await led).toBe('done');
   await until(() => leaders.length > 0, 'he sees who leads');
-  expect([election.problem, watched.problem]).toEqual([undefined, undefined]);
+  expect([election.error, watched.error]).toEqual([undefined, undefined]);
   await client.close();
   await watching.catch(() => undefined);
 });

@@ -108,7 +108,7 @@ class Caller {
   async drain(): Promise<void> {
     this.unsent = 0;
     this.#attachment.drained();
-    const isMarked = (one: Delivery) => one.type === 'snapshot' && one.marked;
+    const isMarked = (one: Delivery) => one.type === 'snapshot' && one.resync;
     await until(() => this.deliveries.some(isMarked), 'a marked snapshot');
   }
 
@@ -211,12 +211,12 @@ async function endSessions(follower: RunningMember): Promise<void> {
   dropped.close('peerClosed');
   const session = await new Caller(follower).open(3);
   const operator = new Caller(follower);
-  await operator.do({ kind: 'revokeSession', session, who: 'ann', why: 'test' });
+  await operator.do({ kind: 'revokeSession', session, actor: 'ann', reason: 'test' });
 }
 
 function expecting(instances: number): CommandBody {
   const data = new TextEncoder().encode(`{"fields":{"expected":"${instances}"}}`);
-  return { kind: 'setSettings', service: 'web', data, version: -1, who: '', why: '' };
+  return { kind: 'setSettings', service: 'web', data, version: -1, actor: '', reason: '' };
 }
 
 /** How calls went, once believed and once not. */
@@ -305,7 +305,7 @@ test('every metric moves with what it speaks of', async () => {
   const query = { type: 'get', path: '/a' } as const;
   const reader = new Caller(follower!);
   const read = { type: 'read', id: 1, timeoutMs: 0, query, consistency: 'linearizable' } as const;
-  reader.submit({ ...read, floor: asRevision(0) });
+  reader.submit({ ...read, minRevision: asRevision(0) });
   const pending = call(client);
   await until(async () => {
     await book.scrape([follower!]);

@@ -124,7 +124,7 @@ test('the furthest log goes on as a cluster of one, and who comes back from befo
   expect(tree.revision).toBeGreaterThan(lastRevision);
   await write(alone, '/after');
   const { entries } = tree.audit({ before: tree.revision, limit: 1 });
-  expect(entries).toMatchObject([{ action: 'recover', subject: 'generation 2', who: 'ada' }]);
+  expect(entries).toMatchObject([{ action: 'recover', subject: 'generation 2', actor: 'ada' }]);
   expect(['/before-0', '/last', '/after'].map((path) => tree.get(path) !== undefined)).toEqual([
     true,
     true,

@@ -22,7 +22,7 @@ function join(cluster: DamagedCluster, { id, name }: SimMember): () => boolean {
     if (others.length === 0) return;
     ask(
       cluster.world.random.pick(others),
-      { action: 'join', member, by: { who: 'member:r4', why: '' } },
+      { action: 'join', member, by: { actor: 'member:r4', reason: '' } },
       (answer) => {
         isSettled ||= answer.isSettled;
         if (isSettled) stop();
@@ -186,7 +186,7 @@ test('of seven that join, two vote when five are to, and the latest learn again 
     60_000,
   );
   expect(votersOf(cluster)).toHaveLength(3);
-  const by = { who: 'ada', why: 'a third rack' };
+  const by = { actor: 'ada', reason: 'a third rack' };
   for (const count of [5, 3]) {
     ask(cluster.leader!, { action: 'voters', count, isDryRun: false, by }, () => {});
     await cluster.until(`${count} vote`, () => votersOf(cluster).length === count, 60_000);
@@ -198,7 +198,7 @@ test('of seven that join, two vote when five are to, and the latest learn again 
   const { entries } = tree.audit({ before: tree.revision, limit: 100 });
   expect(
     entries
-      .filter(({ who }) => !who.includes('member:'))
+      .filter(({ actor }) => !actor.includes('member:'))
       .map(({ action, subject }) => [action, subject]),
   ).toEqual([
     ['memberVoters', '3'],

@@ -29,7 +29,7 @@ const nobody = {
   name: 'x',
   memberId: '',
   clusterId: '',
-  founders: [],
+  initialMembers: [],
   protocolVersion: 1,
   version: 10,
 };

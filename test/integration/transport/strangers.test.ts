@@ -146,7 +146,7 @@ describe('the peer port', () => {
       mark: '',
       clusterName: 'rollcall',
       version: 10,
-      founders: Array(100).fill(founder),
+      initialMembers: Array(100).fill(founder),
     };
     const { address } = transport;
     const client = dialPeer({ address, place: parseHostPort(address)! });

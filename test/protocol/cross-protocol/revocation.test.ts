@@ -238,7 +238,7 @@ describe.each(Object.entries(WITHOUT_CONNECTION))('%s: the instance leaves', (_,
     await time.advance(expiresAt - time.wallMs());
     await expectGone(context);
     const departures = await context.admin.admin.departures(service);
-    expect(departures.at(-1)).toMatchObject({ why: TOKEN_EXPIRED });
+    expect(departures.at(-1)).toMatchObject({ actorReason: TOKEN_EXPIRED });
   });
 });
 

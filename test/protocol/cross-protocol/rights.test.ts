@@ -63,8 +63,8 @@ async function makeNodes(): Promise<void> {
     await other.register(service, AT, { id: 'a', static: true });
     await other.admin.drain(service, 'b');
   }
-  await other.admin.setQuota('/config', { nodesMax: 10_000 });
-  await other.admin.setQuota('/', { nodesMax: 1_000_000 });
+  await other.admin.setQuota('/config', { maxNodes: 10_000 });
+  await other.admin.setQuota('/', { maxNodes: 1_000_000 });
 }
 
 function nameOf(grant: Grant): string {

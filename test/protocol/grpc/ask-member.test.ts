@@ -31,7 +31,7 @@ test('what the other one answers is its own: refusals too, and what it does not 
     errorWith('INVALID_ARGUMENT', 'r9'),
   );
   // Members in memory examine no machine.
-  await expect(client.admin.diagnosis.examine({ member: 'r2' })).rejects.toMatchObject({
+  await expect(client.admin.diagnosis.diagnose({ member: 'r2' })).rejects.toMatchObject({
     code: 'UNIMPLEMENTED',
   });
   const namespace = 'shop';
@@ -59,7 +59,7 @@ test.each([
       (error, response) => (response ? resolve(response) : reject(error)),
     ),
   ).finally(() => raw.close());
-  expect(answer.problem).toEqual(errorWith('INVALID_ARGUMENT', ...mentions));
+  expect(answer.error).toEqual(errorWith('INVALID_ARGUMENT', ...mentions));
   // Only the error for an unsupported method lists the supported ones.
-  expect(answer.problem!.message.includes('Status')).toBe(mentions.includes('Status'));
+  expect(answer.error!.message.includes('Status')).toBe(mentions.includes('Status'));
 });

@@ -130,7 +130,7 @@ describe('requests that make no sense', () => {
   });
 
   it('F10: empty oneofs, unknown enums, and messages that are not there', async () => {
-    const set = { service: 'f10', id: 'x', who: 'a' };
+    const set = { service: 'f10', id: 'x', actor: 'a' };
     await expectAnswers([
       ['kind 9', of(Tree.Create, { path: '/f10', kind: 9 }), 'INVALID_ARGUMENT'],
       ['consistency 9', of(Tree.Get, { path: '/', consistency: 9 }), 'INVALID_ARGUMENT'],
@@ -172,14 +172,14 @@ describe('requests that make no sense', () => {
     for (const afterRevision of [2 ** 40, Number.MAX_SAFE_INTEGER]) {
       const watch = thrower.harness.follow(Tree.Watch, { path: '/kept', afterRevision });
       const { snapshot } = await watch.next();
-      expect(snapshot).toMatchObject({ marked: true, epochChanged: true, complete: true });
+      expect(snapshot).toMatchObject({ resync: true, epochChanged: true, complete: true });
       expect(snapshot!.nodes[0]!.node!.data.toString()).toBe('kept');
       watch.cancel();
       const roll = thrower.harness.follow(Catalog.Subscribe, { service: 'f11', afterRevision });
-      expect((await roll.next()).snapshot).toMatchObject({ marked: true, epochChanged: true });
+      expect((await roll.next()).snapshot).toMatchObject({ resync: true, epochChanged: true });
       roll.cancel();
     }
-    const floor = { path: '/kept', consistency: 1, floor: 2 ** 40 };
+    const floor = { path: '/kept', consistency: 1, minRevision: 2 ** 40 };
     const talk = thrower.harness.stream();
     talk.send({ operations: [{ id: 1, get: floor }] });
     expect((await talk.response(1)).get?.node?.data.toString()).toBe('kept');

@@ -75,15 +75,15 @@ describe('what stood at a path', () => {
   it('is told with who wrote and ended it, and why, until it is forgotten', async () => {
     const path = '/past';
     await harness.call(Tree.Create, { path, data: Buffer.from('one') });
-    const by = { who: 'ann', reason: 'more room' };
+    const by = { actor: 'ann', reason: 'more room' };
     const set = { path, data: Buffer.from('two') };
     await harness.call(Tree.Transact, { operations: [{ set }], ...by });
-    const deleted = await harness.call(Tree.Delete, { path, recursive: true, who: 'bob' });
+    const deleted = await harness.call(Tree.Delete, { path, recursive: true, actor: 'bob' });
     const { values } = await harness.call(Tree.History, { path });
-    const who = expect.stringMatching(/^ann\b.*\bip:/);
+    const actor = expect.stringMatching(/^ann\b.*\bip:/);
     expect(values).toMatchObject([
-      { ...by, who, version: 1, end: { revision: deleted.revision, deleted: true, reason: '' } },
-      { version: 0, reason: '', end: { ...by, who, revision: values[0]!.revision } },
+      { ...by, actor, version: 1, end: { revision: deleted.revision, deleted: true, reason: '' } },
+      { version: 0, reason: '', end: { ...by, actor, revision: values[0]!.revision } },
     ]);
     expect(values.map(({ data }) => Buffer.from(data).toString())).toEqual(['two', 'one']);
     const value = values[0]!.revision;
@@ -99,12 +99,12 @@ describe('what stood at a path', () => {
 describe('quotas', () => {
   it('count what stands under a path and refuse what would be too much', async () => {
     await harness.call(Tree.Create, { path: '/q' });
-    const by = { who: 'ann', reason: 'test' };
-    await harness.call(Tree.SetQuota, { path: '/q', nodesMax: 2, bytesMax: 10, ...by });
+    const by = { actor: 'ann', reason: 'test' };
+    await harness.call(Tree.SetQuota, { path: '/q', maxNodes: 2, maxBytes: 10, ...by });
     await harness.call(Tree.Create, { path: '/q/1', data: Buffer.alloc(4) });
     const { quotas } = await harness.call(Tree.Quotas, {});
     const [quota] = quotas;
-    expect(quota).toMatchObject({ path: '/q', nodesMax: 2, bytesMax: 10, nodes: 2, bytes: 4 });
+    expect(quota).toMatchObject({ path: '/q', maxNodes: 2, maxBytes: 10, nodes: 2, bytes: 4 });
     const over = { ...refused(status.RESOURCE_EXHAUSTED), ...byName('QUOTA_EXCEEDED') };
     await expect(harness.call(Tree.Create, { path: '/q/2' })).rejects.toMatchObject(over);
     const large = { path: '/q/1', data: Buffer.alloc(11) };
@@ -147,7 +147,7 @@ describe('sessions', () => {
     await talk.response(2);
     const got = await harness.call(Sessions.Get, { session: opened.session });
     expect([got.session?.nodes, got.paths]).toEqual([1, ['/eph']]);
-    const act = { session: opened.session, who: 'ann', reason: 'stuck' };
+    const act = { session: opened.session, actor: 'ann', reason: 'stuck' };
     expect((await harness.call(Sessions.Revoke, act)).nodes).toBe(1);
     const { ended } = await talk.items.next((item) => item.ended !== undefined);
     expect(ended?.cause).toBe('revoked');
@@ -155,7 +155,7 @@ describe('sessions', () => {
     await expect(gone).rejects.toMatchObject(byName('SESSION_EXPIRED'));
     const { entries } = await harness.call(Cluster.Audit, { limit: 1 });
     const subject = `${opened.session}`;
-    expect(entries[0]).toMatchObject({ action: 'revoke', subject, who: 'ann', why: 'stuck' });
+    expect(entries[0]).toMatchObject({ action: 'revoke', subject, actor: 'ann', reason: 'stuck' });
     for (const each of [talk, other]) each.cancel();
   });
 });
@@ -180,9 +180,9 @@ describe('services', () => {
   });
 
   it('keep an override in force over whoever registers under the id', async () => {
-    const drain = { service: 'o', id: 'x', action: 'drain', who: 'ann', reason: 'kernel' };
+    const drain = { service: 'o', id: 'x', action: 'drain', actor: 'ann', reason: 'kernel' };
     const { revision } = await harness.call(Catalog.SetOverride, { ...drain, until: 0 });
-    const override = { action: 'drain', who: 'ann', reason: 'kernel', until: 0, revision };
+    const override = { action: 'drain', actor: 'ann', reason: 'kernel', until: 0, revision };
     const instance = { service: 'o', id: 'x', port: 1 };
     const registered = await harness.call(Catalog.Register, { ...instance, static: true });
     expect(registered.instance).toMatchObject({ overridden: true, state: 3, override });
@@ -192,7 +192,7 @@ describe('services', () => {
     expect((await hold.next()).instance).toMatchObject({ overridden: true, override });
     const all = await harness.call(Catalog.Overrides, {});
     expect(all.overrides).toMatchObject([{ service: 'o', id: 'x', override }]);
-    await harness.call(Catalog.DeleteOverride, { service: 'o', id: 'x', who: 'ann' });
+    await harness.call(Catalog.DeleteOverride, { service: 'o', id: 'x', actor: 'ann' });
     const lifted = await hold.next();
     expect(lifted.instance).toMatchObject({ overridden: false, override: undefined, state: 2 });
     hold.cancel();
@@ -203,7 +203,7 @@ describe('services', () => {
   it('list each override once when next_after is followed from page to page', async () => {
     const service = 'paged';
     for (const id of ['c', 'a', 'e', 'b', 'd'])
-      await harness.call(Catalog.SetOverride, { service, id, action: 'drain', who: 'ann' });
+      await harness.call(Catalog.SetOverride, { service, id, action: 'drain', actor: 'ann' });
     let after = '';
     for (const expected of [['a', 'b'], ['c', 'd'], ['e']]) {
       const page = await harness.call(Catalog.Overrides, { service, limit: 2, after });
@@ -219,14 +219,14 @@ describe('services', () => {
     await hold.next();
     const { sessions } = await harness.call(Sessions.List, {});
     expect(sessions.map((session) => session.label)).toContain(label);
-    const act = { service: 'd', id: 'x', who: 'ann', reason: 'broken' };
+    const act = { service: 'd', id: 'x', actor: 'ann', reason: 'broken' };
     await harness.call(Catalog.Deregister, act);
     await hold.end();
     const { departures } = await harness.call(Catalog.Departures, { service: 'd', id: 'x' });
-    const reason = { reason: 'deregistered', who: 'ann', why: 'broken', member: 'a' };
+    const reason = { reason: 'deregistered', actor: 'ann', actorReason: 'broken', member: 'a' };
     expect(departures).toMatchObject([{ service: 'd', id: 'x', port: 1, ...reason }]);
     const { entries } = await harness.call(Cluster.Audit, { limit: 1 });
-    expect(entries[0]).toMatchObject({ action: 'deregister', subject: 'd/x', who: 'ann' });
+    expect(entries[0]).toMatchObject({ action: 'deregister', subject: 'd/x', actor: 'ann' });
   });
 
   it('give their instances in pages, by a token that is checked', async () => {

@@ -65,7 +65,7 @@ async function overGrpc(request: Request): Promise<Subscriber> {
     next: async () => {
       const { snapshot, changes } = await stream.next((it) => !!(it.snapshot ?? it.changes));
       afterRevision = (snapshot ?? changes)!.revision;
-      if (snapshot) return { marked: snapshot.marked, weights: weightsOf(snapshot.instances) };
+      if (snapshot) return { marked: snapshot.resync, weights: weightsOf(snapshot.instances) };
       const nameOf = (type: number) => Object.entries(ChangeType).find(([, n]) => n === type)![0];
       return changes!.changes.map((it) => changeText(nameOf(it.type), it.instance!, it.reason));
     },
@@ -80,7 +80,7 @@ async function overSse(request: Request, headers = {}): Promise<Subscriber> {
   onTestFinished(() => events.close());
   const next = async (): Promise<unknown> => {
     const { event, data } = (await events.next())!;
-    if (event === 'snapshot') return { marked: data.marked, weights: weightsOf(data.instances) };
+    if (event === 'snapshot') return { resync: data.resync, weights: weightsOf(data.instances) };
     if (event !== 'changes') return next();
     const changes: { type: string; instance: Weighted; reason: string }[] = data.changes;
     return changes.map(({ type, instance, reason }) => changeText(type, instance, reason));

@@ -34,7 +34,7 @@ beforeAll(async () => {
   await harness.call(services.Catalog.Register, { ...instance, id: 'b' });
   await harness.call(services.Catalog.Deregister, { service: THERE, id: 'b' });
   await harness.call(services.Catalog.SetOverride, { service: THERE, id: 'a', action: 'drain' });
-  await harness.call(services.Tree.SetQuota, { path: `/${THERE}`, nodesMax: 9 });
+  await harness.call(services.Tree.SetQuota, { path: `/${THERE}`, maxNodes: 9 });
   const talk = harness.stream();
   talk.send({ operations: [{ id: 1, open: { secret: Buffer.alloc(16, 1), timeoutMs: 60_000 } }] });
   const opened = await talk.response(1);

@@ -28,7 +28,7 @@ describe('Tree.Watch', () => {
     await harness.call(Tree.Create, { path: '/w/a' });
     const watch = harness.follow(Tree.Watch, { path: '/w', scope: 1, snapshot: true });
     const { snapshot } = await watch.next((each) => each.snapshot !== undefined);
-    expect(snapshot).toMatchObject({ complete: true, marked: false });
+    expect(snapshot).toMatchObject({ complete: true, resync: false });
     expect(snapshot!.nodes.map(({ node }) => node!.path)).toEqual(['/w/a']);
     await harness.call(Tree.Set, { path: '/w/a', data: Buffer.from('1') });
     await harness.call(Tree.Delete, { path: '/w/a' });
@@ -152,7 +152,7 @@ describe('Catalog.RegisterStream', () => {
     });
     const first = await hold.next();
     expect(first).toMatchObject({
-      hold: RegistrationStatus.HELD,
+      status: RegistrationStatus.REGISTERED,
       instance: { id: '127.0.0.1-9090', address: '127.0.0.1', port: 9090 },
     });
     const listed = await harness.call(Catalog.Instances, { service: 'h1' });
@@ -184,9 +184,9 @@ describe('Catalog.RegisterStream', () => {
     const refused = await harness.follow(Catalog.RegisterStream, { ...request, port: 2 }).end();
     expect(refused?.detail?.code).toBe('ID_IN_USE');
     const second = harness.follow(Catalog.RegisterStream, { ...request, port: 2, takeover: true });
-    expect((await second.next()).hold).toBe(RegistrationStatus.HELD);
+    expect((await second.next()).status).toBe(RegistrationStatus.REGISTERED);
     expect(
-      (await first.next((each) => each.hold === RegistrationStatus.REPLACED)).instance?.port,
+      (await first.next((each) => each.status === RegistrationStatus.REPLACED)).instance?.port,
     ).toBe(2);
     expect((await first.end())?.detail?.code).toBe('REPLACED');
     second.cancel();

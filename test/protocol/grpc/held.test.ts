@@ -95,7 +95,7 @@ test('is nobody else’s to change, and no state that is none', async () => {
 });
 
 test('hears that it was deregistered, with a status that says to stay away', async () => {
-  const act = { service: 'ended', who: 'ann', reason: 'broken' };
+  const act = { service: 'ended', actor: 'ann', reason: 'broken' };
   const held = hold('ended', { id: 'x' });
   await held.next();
   await harness.call(Catalog.Deregister, { ...act, id: 'x' });
@@ -106,14 +106,14 @@ test('hears that it was deregistered, with a status that says to stay away', asy
   await revoked.next();
   const { sessions } = await harness.call(Sessions.List, {});
   const { session } = sessions.find(({ label }) => label === 'revoked')!;
-  await harness.call(Sessions.Revoke, { session, who: 'ann', reason: 'stuck' });
+  await harness.call(Sessions.Revoke, { session, actor: 'ann', reason: 'stuck' });
   expect(await revoked.end()).toMatchObject(ended);
 });
 
 test('is kept off the roll for as long as an operator says', async () => {
   const held = hold('barred', { id: 'x' });
   await held.next();
-  const order = { service: 'barred', id: 'x', who: 'ann', reason: 'broken' };
+  const order = { service: 'barred', id: 'x', actor: 'ann', reason: 'broken' };
   await harness.call(Catalog.SetOverride, { ...order, action: 'deregister' });
   expect(await held.end()).toMatchObject({ detail: { code: 'DEREGISTERED' } });
   const denied = { code: status.PERMISSION_DENIED, detail: { code: 'DENIED' } };
@@ -124,7 +124,7 @@ test('hears who took its id, and that this is final', async () => {
   const held = hold('replaced', { id: 'x' });
   await held.next();
   const other = hold('replaced', { id: 'x', port: 2, takeover: true });
-  expect(await held.next()).toMatchObject({ hold: REPLACED, instance: { port: 2 } });
+  expect(await held.next()).toMatchObject({ status: REPLACED, instance: { port: 2 } });
   const ended = { code: status.ABORTED, detail: { code: 'REPLACED', retryable: false } };
   expect(await held.end()).toMatchObject(ended);
   other.cancel();

@@ -109,14 +109,14 @@ describe('every answer names its history', () => {
     const first = [await watch.next(), await roll.next()];
     const hold = follow(Catalog.RegisterStream, { service: 'told', port: 80 });
     first.push((await hold.next()) as never);
-    expect(first.map(({ history }) => history)).toEqual([own, own, own]);
+    expect(first.map(({ clusterEpoch }) => clusterEpoch)).toEqual([own, own, own]);
     await harness.call(Tree.Set, { path: '/a' });
-    expect((await watch.next(({ events }) => events !== undefined)).history).toBe('');
-    expect((await roll.next(({ changes }) => changes !== undefined)).history).toBe('');
+    expect((await watch.next(({ events }) => events !== undefined)).clusterEpoch).toBe('');
+    expect((await roll.next(({ changes }) => changes !== undefined)).clusterEpoch).toBe('');
     const { call, frames } = converse();
     for (const id of [1, 2]) {
       call.write({ operations: [{ id, get: { path: '/a' } }] });
-      expect((await frames.next()).history).toBe(id === 1 ? own : '');
+      expect((await frames.next()).clusterEpoch).toBe(id === 1 ? own : '');
     }
     for (const each of [watch, roll, hold, frames]) each.cancel();
   });
@@ -126,7 +126,7 @@ describe('what is meant for another history', () => {
   it('is not answered by this one: neither reads nor changes', async () => {
     const { revision } = await harness.call(Tree.Get, { path: '/a' });
     const calls = [
-      await ask(Tree.Get, { path: '/a', consistency: 1, floor: 1 }, OTHER),
+      await ask(Tree.Get, { path: '/a', consistency: 1, minRevision: 1 }, OTHER),
       await ask(Tree.List, { path: '/', after: 'a' }, OTHER),
       await ask(Tree.Set, { path: '/a' }, OTHER),
       await ask(Sessions.Revoke, { session: 3 }, OTHER),
@@ -145,9 +145,9 @@ describe('what is meant for another history', () => {
     for (const afterRevision of [1, 2 ** 40]) {
       const watch = follow(Tree.Watch, { path: '/a', afterRevision }, OTHER);
       const roll = follow(Catalog.Subscribe, { service: 'told', afterRevision }, OTHER);
-      const anew = { marked: true, epochChanged: true };
-      expect(await watch.next()).toMatchObject({ history: own, snapshot: anew });
-      expect(await roll.next()).toMatchObject({ history: own, snapshot: anew });
+      const anew = { resync: true, epochChanged: true };
+      expect(await watch.next()).toMatchObject({ clusterEpoch: own, snapshot: anew });
+      expect(await roll.next()).toMatchObject({ clusterEpoch: own, snapshot: anew });
       watch.cancel();
       roll.cancel();
     }

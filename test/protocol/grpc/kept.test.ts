@@ -67,7 +67,7 @@ describe('a place', () => {
     const said = { ...LASTING, service: 'barred' };
     await call(Catalog.RegisterTtl, said);
     const { service, id } = said;
-    await call(Catalog.SetOverride, { service, id, action: 'deregister', who: 'me', reason: '' });
+    await call(Catalog.SetOverride, { service, id, action: 'deregister', actor: 'me', reason: '' });
     const denied = { detail: { code: 'DENIED' } };
     await expect(call(Catalog.RegisterTtl, said)).rejects.toMatchObject(denied);
   });

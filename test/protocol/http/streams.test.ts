@@ -190,7 +190,7 @@ test('an instance as text says what the message of the API says', async () => {
     overridden: false,
     registeredAt: 7,
   };
-  const override = { action: 'drain', who: 'a', reason: 'b', until: 0, revision } as const;
+  const override = { action: 'drain', actor: 'a', reason: 'b', until: 0, revision } as const;
   for (const one of [instance, { ...instance, override, suspect: true as const }])
     expect(JSON.parse(instanceText(one))).toEqual(toJson('Instance', instanceMessage(one)));
 });

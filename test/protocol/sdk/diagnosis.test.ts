@@ -37,12 +37,12 @@ test('an operator is told who joined and who watches', async () => {
 
 test('whoever may only read is told none of it', async () => {
   const { diagnosis } = reader.admin;
-  for (const ask of ['events', 'callers', 'slowRequests', 'largestNodes', 'examine'] as const)
+  for (const ask of ['events', 'callers', 'slowRequests', 'largestNodes', 'diagnose'] as const)
     await expect(diagnosis[ask]()).rejects.toMatchObject({ code: 'DENIED' });
 });
 
 test('a member in a program of tests does not examine that program’s machine', async () => {
-  const examined = operator.admin.diagnosis.examine();
+  const examined = operator.admin.diagnosis.diagnose();
   await expect(examined).rejects.toThrow(errorWith('UNIMPLEMENTED'));
   await expect(examined).rejects.toThrowErrorMatchingInlineSnapshot(
     `[RollcallError: UNIMPLEMENTED: a member inside of another program does not examine its machine]`,

@@ -44,7 +44,7 @@ describe('half a character is refused, and the connection that others use stays'
     ['data of a new node', (it) => it.create('/b', HALF)],
     ['data in a transaction', (it) => it.transact((t) => t.set('/a', HALF))],
     ['an access list', (it) => it.setAcl('/a', acl)],
-    ['an operator', (it) => it.admin.drain('web', 'x', { who: HALF })],
+    ['an operator', (it) => it.admin.drain('web', 'x', { actor: HALF })],
     ['a reason', (it) => it.deregister('web', 'x', { reason: HALF })],
     ['a setting', (it) => it.admin.setService('web', { fields: { a: HALF } })],
     ['the name of a setting', (it) => it.admin.setService('web', { fields: { [HALF]: 'a' } })],

@@ -46,7 +46,7 @@ describe('sessions', () => {
     const session = await client.session();
     const path = `/${fresh('e')}`;
     await session.create(path, '');
-    const by = { who: 'ada', reason: 'it hung' };
+    const by = { actor: 'ada', reason: 'it hung' };
     expect((await client.admin.revokeSession(session.id, by)).nodes).toBe(1);
     expect(await client.get(path)).toBeUndefined();
     if (!session.signal.aborted) {
@@ -54,7 +54,7 @@ describe('sessions', () => {
     }
     expect(session.signal.reason).toMatchObject({ code: 'SESSION_EXPIRED' });
     for await (const entry of client.admin.audit()) {
-      expect(entry).toMatchObject({ action: 'revoke', who: 'ada', why: 'it hung' });
+      expect(entry).toMatchObject({ action: 'revoke', actor: 'ada', reason: 'it hung' });
       break;
     }
     await expect(client.admin.revokeSession(session.id)).rejects.toMatchObject({
@@ -98,11 +98,11 @@ describe('a registration', () => {
   const ACTS = [
     {
       act: 'an operator removes',
-      perform: (service: string) => client.deregister(service, 'one', { who: 'ada' }),
+      perform: (service: string) => client.deregister(service, 'one', { actor: 'ada' }),
     },
     {
       act: 'an operator takes off',
-      perform: (service: string) => client.admin.takeOff(service, 'one', { who: 'ada' }),
+      perform: (service: string) => client.admin.block(service, 'one', { actor: 'ada' }),
     },
     {
       act: 'goes with a revoked session',
@@ -139,7 +139,7 @@ describe('an override', () => {
     expect(instance).toMatchObject({ state: 'DRAINING', overridden: true });
     const [override] = await client.admin.overrides({ service });
     expect(override).toMatchObject({ service, id: 'one', action: 'drain', reason: 'upgrade' });
-    expect(override!.who).toMatch(/.+@.+/);
+    expect(override!.actor).toMatch(/.+@.+/);
     await client.admin.undrain(service, 'one');
     expect(await client.admin.overrides({ service })).toEqual([]);
     expect((await client.instances(service)).instances[0]!.state).toBe('UP');
@@ -148,7 +148,7 @@ describe('an override', () => {
   test('takes an instance off, and its registration is told that it is final', async () => {
     const service = fresh('s');
     const registration = await client.register(service, { port: 1 }, { id: 'one' });
-    await client.admin.takeOff(service, 'one', { who: 'ada' });
+    await client.admin.block(service, 'one', { actor: 'ada' });
     for await (const state of registration.states()) if (state === 'DEREGISTERED') break;
     expect((await client.instances(service)).instances).toEqual([]);
     const again = client.register(service, { port: 1 }, { id: 'one' });
@@ -162,11 +162,11 @@ describe('an override', () => {
 test('quotas bound what stands under a path, and are lifted', async () => {
   const path = `/${fresh('q')}`;
   await client.create(path);
-  await client.admin.setQuota(path, { nodesMax: 2 });
+  await client.admin.setQuota(path, { maxNodes: 2 });
   await client.create(`${path}/a`);
   await expect(client.create(`${path}/b`)).rejects.toMatchObject({ code: 'QUOTA_EXCEEDED' });
   const quota = (await client.admin.quotas()).find((each) => each.path === path);
-  expect(quota).toMatchObject({ nodesMax: 2, bytesMax: 0, nodes: 2 });
+  expect(quota).toMatchObject({ maxNodes: 2, maxBytes: 0, nodes: 2 });
   await client.admin.setQuota(path, {});
   await client.create(`${path}/b`);
 });

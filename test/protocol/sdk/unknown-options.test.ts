@@ -28,7 +28,7 @@ const CALLS: readonly (readonly [string, string, Call])[] = [
     'balancing.breaker.openMs',
     (it) => it.discover('web', untyped({ balancing: { breaker: { openMS: 5 } } })),
   ],
-  ['roll', 'filter.zone', (it) => it.roll('web', untyped({ zone: 'a' }))],
+  ['roll', 'filter.zone', (it) => it.watchInstances('web', untyped({ zone: 'a' }))],
   ['instances', 'filter.states', (it) => it.instances('web', untyped({ states: ['UP'] }))],
   ['get', 'timeoutMs', (it) => it.get('/', untyped({ timeout: '5s' }))],
   ['list', 'recursive', (it) => it.list('/', untyped({ recursiv: true }))],

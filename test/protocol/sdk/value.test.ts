@@ -68,10 +68,10 @@ test('keeps the last good value when the data is none, says why, and goes on', a
   await client.put(path, '{"rps":1}');
   await using limits = await client.value(path, { parse: parseLimits }).ready();
   await client.put(path, '{"rps":"many"}');
-  await expect.poll(() => limits.problem?.message).toContain('rps must be a number');
+  await expect.poll(() => limits.error?.message).toContain('rps must be a number');
   expect(limits.value).toEqual({ rps: 1 });
   await client.put(path, '{"rps":2}');
-  await expect.poll(() => [limits.value?.rps, limits.problem]).toEqual([2, undefined]);
+  await expect.poll(() => [limits.value?.rps, limits.error]).toEqual([2, undefined]);
 });
 
 test('rejects at once when the first data found is none', async () => {

@@ -20,7 +20,7 @@ test('H16: it is recovered from one disk, whole again with two newcomers, and an
   const view = await client.discover('web').ready({ min: 1 });
   const marked: boolean[] = [];
   client.watch('/kept').subscribe((event) => {
-    if (event.type === 'snapshot') marked.push(event.marked);
+    if (event.type === 'snapshot') marked.push(event.resync);
   });
   await until(() => marked.length === 1, 'it is watched');
   await cluster.killAll();

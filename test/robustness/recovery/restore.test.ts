@@ -53,7 +53,7 @@ test('H14: it is restored twice under living clients, beside members of before',
   view.subscribe(({ instances }) => sizes.add(instances.length));
   const marked: boolean[] = [];
   client.watch('/load').subscribe((event) => {
-    if (event.type === 'snapshot') marked.push(event.marked);
+    if (event.type === 'snapshot') marked.push(event.resync);
   });
   const load = await WriteLoad.start(client);
   await until(() => load.count > 50 && marked.length === 1, 'it is written to');

@@ -135,7 +135,7 @@ export type WatchItem =
       readonly revision: number;
       readonly nodes: readonly TreeNode[];
       /** It replaces what was missed. */
-      readonly marked: boolean;
+      readonly resync: boolean;
     })
   /** Everything up to `revision` has been shown. */
   | (Item & { readonly type: 'bookmark'; readonly revision: number })

@@ -39,7 +39,7 @@ export class Past {
 
   /** An entry was applied. */
   look({ envelope, body }: Command, time: number, events: readonly TreeEvent[]): void {
-    const said = 'by' in body ? (body.by?.who ?? '') : '';
+    const said = 'by' in body ? (body.by?.actor ?? '') : '';
     const who = nameOf(said, envelope.identities);
     for (const event of events) this.#follow(event, who, time);
     for (const path of new Set(events.map((event) => event.path))) this.#compare(path);
@@ -63,8 +63,8 @@ export class Past {
 
   #compare(path: string): void {
     const expected = this.#ended.get(path) ?? [];
-    const kept = this.#tree.pastOf(path).map(({ revision, who, end, data }) => {
-      return textOf({ revision, who, endedAt: end!.revision, endedBy: end!.who, data });
+    const kept = this.#tree.pastOf(path).map(({ revision, actor, end, data }) => {
+      return textOf({ revision, who: actor, endedAt: end!.revision, endedBy: end!.actor, data });
     });
     const wrong = kept.find((text) => !expected.some((value) => textOf(value) === text));
     if (wrong !== undefined) this.#problem(`V1: nobody wrote this at ${path}: ${wrong}`);

@@ -19,8 +19,8 @@ interface WatchRecorderTerms {
 interface ShownSnapshot {
   readonly revision: number;
   readonly nodes: readonly TreeNode[];
-  readonly marked: boolean;
-  readonly history?: string | undefined;
+  readonly resync: boolean;
+  readonly clusterEpoch?: string | undefined;
 }
 
 export class WatchRecorder {
@@ -37,9 +37,9 @@ export class WatchRecorder {
     this.#record.items.push({ ...this.#terms.stamp(), type: 'events', batch });
   }
 
-  snapshot({ history = this.#terms.whose(), ...of }: ShownSnapshot): void {
-    if (this.#record.history !== undefined && this.#record.history !== history) this.#goOn();
-    this.#record.history = history;
+  snapshot({ clusterEpoch = this.#terms.whose(), ...of }: ShownSnapshot): void {
+    if (this.#record.history !== undefined && this.#record.history !== clusterEpoch) this.#goOn();
+    this.#record.history = clusterEpoch;
     this.#record.items.push({ ...this.#terms.stamp(), type: 'snapshot', ...of });
   }
 

@@ -98,7 +98,7 @@ class MemberChanges implements Nemesis {
     const asked = this.#random.pick(serving);
     const action = this.#random.pick([...MEMBER_ACTIONS, 'voters'] as const);
     const { name } = this.#random.pick(members);
-    const all = { isDryRun: this.#random.below(8) === 0, by: { who: 'operator', why: '' } };
+    const all = { isDryRun: this.#random.below(8) === 0, by: { actor: 'operator', reason: '' } };
     const count = this.#random.pick(VOTER_TARGETS);
     const request = action === 'voters' ? { ...all, action, count } : { ...all, action, name };
     this.#cluster.changesAsked++;

@@ -91,7 +91,7 @@ export const suspects = (ids: string): wire.Node[] => [...ids].map((id) => suspe
 
 export function snapshot(revision: number, found: readonly wire.Node[]): wire.WatchResponse {
   const all = found.map((each) => ({ node: each, override: undefined }));
-  return { snapshot: { nodes: all, revision, complete: true, marked: false } } as never;
+  return { snapshot: { nodes: all, revision, complete: true, resync: false } } as never;
 }
 
 const TYPES = { join: 0, change: 1, leave: 2 } as const;

@@ -24,7 +24,7 @@ export const instance = (id: string): Instance => decodeInstance(nodeOf(node(id)
 export const instances = (ids: string): Instance[] => [...ids].map(instance);
 
 export function roll(fields: Partial<SavedRoll> = {}): SavedRoll {
-  const known = { history: HISTORY, revision: 9, currentAt: 1_700_000_000_000 };
+  const known = { clusterEpoch: HISTORY, revision: 9, currentAt: 1_700_000_000_000 };
   return { ...known, settings: SILENT, instances: instances('abc'), ...fields };
 }
 

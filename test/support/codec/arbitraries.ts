@@ -32,8 +32,8 @@ export function anyConfiguration(): fc.Arbitrary<Configuration> {
   const act = fc.record({
     action: fc.constantFrom(...MEMBERSHIP_AUDIT_ACTIONS),
     subject: fc.string({ maxLength: 40 }),
-    who: fc.string(),
-    why: fc.string(),
+    actor: fc.string(),
+    reason: fc.string(),
   });
   return fc
     .tuple(

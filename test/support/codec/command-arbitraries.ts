@@ -9,7 +9,7 @@ import { nameProblem } from '../../../src/model/path.js';
 
 const count = fc.oneof(fc.nat(), fc.maxSafeNat());
 /** What nobody says does not stand in the log. */
-const anyBy = fc.record({ who: fc.string({ minLength: 1 }), why: fc.string() });
+const anyBy = fc.record({ actor: fc.string({ minLength: 1 }), reason: fc.string() });
 const revision = count.map(asRevision);
 const session = count.map(asSessionId);
 const text = fc.string({ maxLength: 40 });
@@ -97,15 +97,15 @@ const anyInstanceBody: fc.Arbitrary<CommandBody> = fc.oneof(
     service: anyName,
     id: anyName,
     incarnation: revision,
-    who: text,
-    why: text,
+    actor: text,
+    reason: text,
   }),
   fc.record({
     kind: fc.constant('setOverride' as const),
     service: anyName,
     id: anyName,
     action: fc.constantFrom('drain', 'deregister', 'lift' as const),
-    who: text,
+    actor: text,
     reason: text,
     until: count,
   }),
@@ -120,8 +120,8 @@ const anyInstanceBody: fc.Arbitrary<CommandBody> = fc.oneof(
     service: anyName,
     data: anyData,
     version,
-    who: text,
-    why: text,
+    actor: text,
+    reason: text,
   }),
 );
 
@@ -134,16 +134,16 @@ const anyUpkeepBody: fc.Arbitrary<CommandBody> = fc.oneof(
     kind: fc.constant('forget' as const),
     path: anyPath,
     value: count.map(asRevision),
-    who: fc.string(),
-    why: fc.string(),
+    actor: fc.string(),
+    reason: fc.string(),
   }),
   fc.record({ kind: fc.constant('setAcl' as const), path: anyPath, acl: anyAcl, version }),
   fc.record({
     kind: fc.constant('setQuota' as const),
     path: anyPath,
     limits: fc.record({ nodes: count, bytes: count }),
-    who: text,
-    why: text,
+    actor: text,
+    reason: text,
   }),
   fc.record({
     kind: fc.constant('reap' as const),
@@ -152,8 +152,13 @@ const anyUpkeepBody: fc.Arbitrary<CommandBody> = fc.oneof(
     modifyRevision: revision,
     createCount: count,
   }),
-  fc.record({ kind: fc.constant('revokeSession' as const), session, who: text, why: text }),
-  fc.record({ kind: fc.constant('dropSuspects' as const), service: anyName, who: text, why: text }),
+  fc.record({ kind: fc.constant('revokeSession' as const), session, actor: text, reason: text }),
+  fc.record({
+    kind: fc.constant('dropSuspects' as const),
+    service: anyName,
+    actor: text,
+    reason: text,
+  }),
   fc.record({
     kind: fc.constant('updateSuspect' as const),
     path: anyPath,
@@ -212,8 +217,8 @@ export const anyBody: fc.Arbitrary<CommandBody> = fc.oneof(
     kind: fc.constant('upgrade' as const),
     version: fc.integer({ min: 7, max: 255 }),
     isAuto: fc.boolean(),
-    who: text,
-    why: text,
+    actor: text,
+    reason: text,
   }),
   fc.record({
     kind: fc.constant('detachSession' as const),
@@ -262,7 +267,7 @@ const anyResult = fc.oneof(
 
 const anyOverride = fc.record({
   action: fc.constantFrom('drain' as const, 'deregister' as const),
-  who: text,
+  actor: text,
   reason: text,
   until: count,
   revision,

@@ -33,7 +33,7 @@ export function anyForward(): fc.Arbitrary<PeerMessage> {
 
 function anyMembershipRequest(): fc.Arbitrary<MembershipRequest> {
   const id = fc.stringMatching(/^[0-9a-f]{16}$/).map(asMemberId);
-  const by = fc.record({ who: anyText(), why: anyText() });
+  const by = fc.record({ actor: anyText(), reason: anyText() });
   return fc.oneof(
     fc.record({
       action: fc.constant('upgrade' as const),

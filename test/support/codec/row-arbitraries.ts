@@ -9,7 +9,7 @@ import { asMemberId, asRevision, asSessionId } from '../../../src/model/ids.js';
 import { anyAcl, anyData, anyName, anyOutcome, anyPath, anyStat } from './command-arbitraries.js';
 
 const count = fc.maxSafeNat();
-const anyAuthor = fc.record({ who: fc.string(), why: fc.string() });
+const anyAuthor = fc.record({ actor: fc.string(), reason: fc.string() });
 export const nodeRow = (path: string): fc.Arbitrary<StateRow> =>
   fc.tuple(anyStat, anyAcl, anyData, fc.option(anyAuthor)).map(([stat, acl, data, author]) => {
     return {
@@ -99,7 +99,7 @@ export const anyRow: fc.Arbitrary<StateRow> = fc.oneof(
     id: anyName,
     override: fc.record({
       action: fc.constantFrom('drain', 'deregister' as const),
-      who: fc.string(),
+      actor: fc.string(),
       reason: fc.string(),
       until: count,
       revision: count.map(asRevision),
@@ -128,8 +128,8 @@ export const anyRow: fc.Arbitrary<StateRow> = fc.oneof(
     timeoutMs: count,
     graceMs: count,
     member: fc.oneof(fc.constant('' as const), anyMember),
-    who: fc.string(),
-    why: fc.string(),
+    actor: fc.string(),
+    actorReason: fc.string(),
   }),
   fc.record({
     table: fc.constant('suspect' as const),
@@ -149,8 +149,8 @@ export const anyRow: fc.Arbitrary<StateRow> = fc.oneof(
     time: count,
     action: fc.constantFrom(...AUDIT_ACTIONS),
     subject: fc.string(),
-    who: fc.string(),
-    why: fc.string(),
+    actor: fc.string(),
+    reason: fc.string(),
   }),
 );
 

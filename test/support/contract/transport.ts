@@ -44,7 +44,7 @@ export class Recorder implements TransportHandler {
   readonly memory = new Map<MemberId, Remembered>();
   readonly reminders: Remembered[] = [];
   chunks: () => AsyncIterable<CheckpointChunk> = async function* () {};
-  respond = async ({ question }: PassedQuestion): Promise<Uint8Array> => question;
+  respond = async ({ request }: PassedQuestion): Promise<Uint8Array> => request;
 
   receive(from: MemberId, messages: readonly PeerMessage[]): void {
     for (const message of messages) this.received.push({ from, message });
@@ -181,15 +181,15 @@ export function describeTransport(name: string, create: () => Promise<Transports
         return Uint8Array.of(4, 5);
       };
       const question = {
-        question: Uint8Array.of(1, 2),
+        request: Uint8Array.of(1, 2),
         client: '10.0.0.9:4711',
-        proven: ['cert:ann', 'token:web'],
+        identities: ['cert:ann', 'token:web'],
         namespace: 'shop',
       };
       expect([...(await a.transport.ask(b.id, question, 5_000))]).toEqual([4, 5]);
       expect(asked).toHaveLength(1);
-      const { question: bytes, ...from } = asked[0]!;
-      expect({ question: Uint8Array.from(bytes), ...from }).toEqual(question);
+      const { request: bytes, ...from } = asked[0]!;
+      expect({ request: Uint8Array.from(bytes), ...from }).toEqual(question);
       b.recorder.respond = () => new Promise(() => {});
       const silent = { code: 'UNAVAILABLE' };
       await expect(a.transport.ask(b.id, question, 50)).rejects.toMatchObject(silent);

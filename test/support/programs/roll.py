@@ -22,8 +22,8 @@ def hold(channel, service, port):
         service=service, port=int(port), tags={"language": "python"}, session_timeout_ms=60000
     )
     for answer in catalog_pb2_grpc.CatalogStub(channel).RegisterStream(request):
-        state = catalog_pb2.RegistrationStatus.Name(answer.hold)
-        show(hold=state, id=answer.instance.id, url=answer.instance.url)
+        state = catalog_pb2.RegistrationStatus.Name(answer.status)
+        show(status=state, id=answer.instance.id, url=answer.instance.url)
 
 
 def read(channel, service):

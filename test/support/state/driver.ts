@@ -196,12 +196,12 @@ export const setQuota = (path: string, limits: Partial<QuotaLimits>) =>
     kind: 'setQuota',
     path,
     limits: { nodes: 0, bytes: 0, ...limits },
-    who: 'ann',
-    why: 'space',
+    actor: 'ann',
+    reason: 'space',
   }) as const;
 
 /** An instance, and nobody in particular. */
-export const A = { service: 'web', id: 'a', who: '', why: '' } as const;
+export const A = { service: 'web', id: 'a', actor: '', reason: '' } as const;
 
 export const remove = (path: string, version = -1) => ({ kind: 'delete', path, version }) as const;
 

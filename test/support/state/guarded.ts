@@ -3,7 +3,7 @@ import type { Rule } from '../../../src/model/access.js';
 import type { CommandBody } from '../../../src/model/command.js';
 import { bytes, create, Driver } from './driver.js';
 
-export const BY = { who: 'ann', why: '' };
+export const BY = { actor: 'ann', reason: '' };
 export const holder = (...roles: string[]): Rule => ({ kind: 'holder', roles });
 export const setRule = (name: string, rule: Rule) =>
   ({ kind: 'setRule', name, rule, ...BY }) as const;

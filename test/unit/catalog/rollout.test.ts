@@ -22,7 +22,7 @@ import { seeded } from '../client/balancers/support.js';
 const NOTHING: CallCounts = { requests: 0, failures: 0 };
 
 const reportOf = (old: CallCounts, fresh: CallCounts) => ({
-  who: 1,
+  identityHash: 1,
   old: calls(old.requests, old),
   new: calls(fresh.requests, fresh),
 });
@@ -49,7 +49,7 @@ test('it goes on after its time, when enough has been seen of this very step, an
   expect(weights).toEqual([1, 5, 25, 100]);
   expect(rollout).toMatchObject({ state: 'done', split: { weight: 100, seed: 'x' } });
   const [requests, failures] = [10_000 + 3 * 9_000, 10 + 3 * 9];
-  expect(rollout.usual.shared).toEqual({ requests, failures, clientErrors: 0, medianMs: 10 });
+  expect(rollout.baseline.shared).toEqual({ requests, failures, clientErrors: 0, medianMs: 10 });
 });
 
 test.each(['running', 'paused'] as const)(
@@ -61,7 +61,7 @@ test.each(['running', 'paused'] as const)(
       expect(next(at, { requests: 100, failures: 5 }, { old, forMs: 1 })).toMatchObject({
         state: 'returned',
         split: { weight: 0 },
-        why: expect.stringMatching(/\b5\b.*\b100\b.*\b5 ?%/),
+        reason: expect.stringMatching(/\b5\b.*\b100\b.*\b5 ?%/),
       });
     }
   },
@@ -74,7 +74,7 @@ test('the last step is held against what no identity has said alone of the old v
   const reports = reportsOf([well, well, broken]);
   const last = nextOf(at, { reports, forMs: EVERY_MS, now: 1_700_000_600_000 })!;
   expect(last.split.weight).toBe(100);
-  const failing = [{ who: 99, old: calls(0), new: calls(1_000, { failures: 100 }) }];
+  const failing = [{ identityHash: 99, old: calls(0), new: calls(1_000, { failures: 100 }) }];
   expect(nextOf(last, { reports: failing, forMs: EVERY_MS, now: 0 })).toMatchObject({
     state: 'returned',
   });
@@ -84,7 +84,7 @@ test('the reason for a rollback at 100 % names the metric, and both 4xx shares a
   const reports = reportsOf([
     { old: calls(0), new: calls(1_000, { clientErrors: 50, ms: 1_500 }) },
   ]);
-  expect(nextOf(START, { reports, forMs: EVERY_MS, now: 0 })?.why).toMatchInlineSnapshot(
+  expect(nextOf(START, { reports, forMs: EVERY_MS, now: 0 })?.reason).toMatchInlineSnapshot(
     `"it is slower: 0 of 1000 calls failed (0 %), 5 % 4xx, median 1500 ms; old version before this step: 10 of 10000 calls failed (0.1 %), 0 % 4xx, median 10 ms"`,
   );
 });
@@ -129,7 +129,7 @@ test('verification replaces reports only where no caller reports, and never outw
   expect(weight(calls(499), 'passed')).toBe(1);
   expect(weight(calls(500), { failure: 'exit 1' }, { forMs: 1 })).toBe(0);
   expect(weight(calls(500, { failures: 50 }), 'passed')).toBe(0);
-  const withCallers = { ...verified, everyMs: 1, usual: baseline(10_000, {}, 1) };
+  const withCallers = { ...verified, everyMs: 1, baseline: baseline(10_000, {}, 1) };
   expect(weight(undefined, 'passed', { rollout: withCallers, forMs: 5_000 })).toBe(1);
 });
 
@@ -140,21 +140,21 @@ test('the baseline of many identities with extreme values fits in the settings',
   }));
   const fields = rolloutFields({
     ...START,
-    usual: updateBaseline(START.usual, reportsOf(sides), 1_000),
+    baseline: updateBaseline(START.baseline, reportsOf(sides), 1_000),
   });
   expect(settingsProblem({ ...NO_SETTINGS, fields })).toBeUndefined();
   expect(fields['rollout.baseline']!.length).toBeLessThan(4_096);
 });
 
 test('where it stands is read from the settings as it was written, and is over when another split was set by hand', () => {
-  const why = 'a reason, with = and / and "';
+  const reason = 'a reason, with = and / and "';
   const other: Rollout = {
     ...START,
     state: 'returned',
-    why,
-    usual: updateBaseline(
-      START.usual,
-      [{ who: 2 ** 32 - 1, old: calls(900, { clientErrors: 7, ms: 2.5 }) }],
+    reason,
+    baseline: updateBaseline(
+      START.baseline,
+      [{ identityHash: 2 ** 32 - 1, old: calls(900, { clientErrors: 7, ms: 2.5 }) }],
       3,
     ),
     limits: { latencyRatio: 'off', latencyIncreaseMs: 0, clientErrorPoints: 2.5 },
@@ -210,7 +210,10 @@ function stepOn(rollout: Rollout, shares: Shares, draw: Draw): Rollout {
 }
 
 function endOf(shares: Shares, draw: Draw): Rollout['state'] {
-  let rollout: Rollout = { ...START, usual: baseline(900_000, { failures: 900_000 * shares.old }) };
+  let rollout: Rollout = {
+    ...START,
+    baseline: baseline(900_000, { failures: 900_000 * shares.old }),
+  };
   while (!isOver(rollout)) rollout = stepOn(rollout, shares, draw);
   return rollout.state;
 }

@@ -175,17 +175,17 @@ describe('after a gap', () => {
 
   test('are told marked, and then the whole list, marked', () => {
     const view = new RollView();
-    const first = { type: 'snapshot', revision: 1, nodes: [node('a')], marked: false } as const;
+    const first = { type: 'snapshot', revision: 1, nodes: [node('a')], resync: false } as const;
     expect(rollEvents(view, first, 0).map(({ type }) => type)).toEqual(['snapshot']);
     const again = {
       type: 'snapshot',
       revision: 9,
       nodes: [node('b', { created: 9 })],
-      marked: true,
+      resync: true,
     } as const;
     const events = rollEvents(view, again, 0);
     expect(events.map(({ type }) => type)).toEqual(['leave', 'join', 'snapshot']);
-    expect(events.every((event) => 'marked' in event && event.marked)).toBe(true);
+    expect(events.every((event) => 'resync' in event && event.resync)).toBe(true);
   });
 });
 

@@ -81,7 +81,7 @@ function dataOf(id: string, content: Content): Uint8Array {
 }
 
 function override({ id, action }: { readonly id: string; readonly action: string }): CommandBody {
-  const by = { service: SERVICE, id, who: 'op', reason: '', until: 0 };
+  const by = { service: SERVICE, id, actor: 'op', reason: '', until: 0 };
   return { kind: 'setOverride', ...by, action } as CommandBody;
 }
 
@@ -99,7 +99,7 @@ class Subscriber extends FeedReader {
 
   /** The whole, when there is nobody. */
   begin(revision: number): this {
-    const flags = { complete: true, marked: false, isForeign: false, restarted: false };
+    const flags = { complete: true, resync: false, isForeign: false, restarted: false };
     const snapshot = { type: 'snapshot', watch: 1, nodes: [], ...flags } as const;
     this.give({ ...snapshot, revision: asRevision(revision) });
     this.pull();
@@ -148,7 +148,7 @@ class Follower {
 
   constructor(filter: InstanceFilter | undefined, revision: number) {
     this.view = new RollView(filter);
-    this.#take({ type: 'snapshot', revision, nodes: [], marked: false });
+    this.#take({ type: 'snapshot', revision, nodes: [], resync: false });
   }
 
   get story(): string[] {
@@ -206,7 +206,7 @@ it.each(FILTERS)('everybody is told the same story, with the filter %j', async (
 async function heardByCommands(events: readonly InstanceEvent[]) {
   const first = { instances: [], revision: events[0]!.revision };
   const client = {
-    async *roll() {
+    async *watchInstances() {
       yield* events;
     },
     instances: async () => first,

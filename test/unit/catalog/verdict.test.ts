@@ -17,7 +17,7 @@ function verdict(
   sides: readonly SideCalls[],
   { usual = baseline(0), limits = DEFAULT_LIMITS, everyMs = EVERY_MS, forMs = EVERY_MS } = {},
 ) {
-  return judge(reportsOf(sides), { usual, limits, everyMs }, forMs).verdict;
+  return judge(reportsOf(sides), { baseline: usual, limits, everyMs }, forMs).verdict;
 }
 
 describe('failures', () => {

@@ -151,11 +151,11 @@ describe('nodes and bytes by branch', () => {
 });
 
 describe('a quota', () => {
-  const quota = { path: '/a', nodesMax: 1000, bytesMax: 10_485_760, nodes: 12, bytes: 3_482 };
+  const quota = { path: '/a', maxNodes: 1000, maxBytes: 10_485_760, nodes: 12, bytes: 3_482 };
 
   it('shows what of each bound is used', () => {
     expect(describeQuota(quota)).toMatchInlineSnapshot(`"12 of 1000 nodes, 3.4 KiB of 10.0 MiB"`);
-    expect(describeQuota({ ...quota, nodesMax: 0 })).toMatchInlineSnapshot(`"3.4 KiB of 10.0 MiB"`);
+    expect(describeQuota({ ...quota, maxNodes: 0 })).toMatchInlineSnapshot(`"3.4 KiB of 10.0 MiB"`);
   });
 });
 

@@ -19,7 +19,7 @@ test('members that are silent are named beside what the others told', async () =
       : Promise.resolve({ member }),
   );
   expect(asked.answers).toHaveLength(2);
-  expect(asked.silent).toEqual(['r2 (too slow)']);
+  expect(asked.unreachableMembers).toEqual(['r2 (too slow)']);
 });
 
 test('one that the member in use cannot ask is asked at its own address', async () => {
@@ -29,6 +29,6 @@ test('one that the member in use cannot ask is asked at its own address', async 
   );
   expect(asked).toEqual({
     answers: members.map(({ address }) => ({ endpoint: address })),
-    silent: [],
+    unreachableMembers: [],
   });
 });

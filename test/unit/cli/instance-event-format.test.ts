@@ -8,7 +8,7 @@ import { asRevision } from '../../../src/model/ids.js';
 import { instance } from '../../support/instance.js';
 
 describe('the roll as lines', () => {
-  const base = { time: 0, revision: 9, marked: false } as const;
+  const base = { time: 0, revision: 9, resync: false } as const;
 
   it('shows who joined where, what changed, and why one left', () => {
     const roll = new RollDescriber('web');
@@ -44,7 +44,7 @@ describe('the roll as lines', () => {
 
   it('says that a snapshot follows a gap and that the view is old', () => {
     const roll = new RollDescriber('web');
-    const marked = { ...base, type: 'snapshot', instances: [], marked: true } as const;
+    const marked = { ...base, type: 'snapshot', instances: [], resync: true } as const;
     expect(roll.describe(marked, 'now')[0]).toMatchInlineSnapshot(
       `"now      roll   web            0 instances, after a gap rev 9"`,
     );

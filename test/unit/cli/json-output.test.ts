@@ -58,7 +58,7 @@ describe('json rows', () => {
 });
 
 describe('lines of a watch', () => {
-  const base = { time: TIME.getTime(), revision: 118, marked: false } as const;
+  const base = { time: TIME.getTime(), revision: 118, resync: false } as const;
 
   it('begin with type, time and revision', () => {
     const line = watchLine({ ...base, type: 'join', instance: instance() });
@@ -80,7 +80,7 @@ describe('lines of a watch', () => {
   });
 
   it('mark a snapshot that follows a gap, and leave out the differences it replaces', () => {
-    const gap = { ...base, marked: true };
+    const gap = { ...base, resync: true };
     expect(watchLine({ ...gap, type: 'snapshot', instances: [] })).toMatchObject({ marked: true });
     expect(watchLine({ ...gap, type: 'join', instance: instance() })).toBeUndefined();
   });

@@ -53,7 +53,7 @@ describe('lines for people', () => {
 
   it('of a snapshot list its nodes, and say when it follows a gap', () => {
     const snapshot = { type: 'snapshot', revision: 12, nodes: [node('/a', 'x')] } as const;
-    const [head, line] = texts([{ ...snapshot, marked: true }]);
+    const [head, line] = texts([{ ...snapshot, resync: true }]);
     expect(head).toMatchInlineSnapshot(`"14:02:11 snapshot /a  1 node, after a gap  rev 12"`);
     expect(line).toMatch(/^ +\/a {2}x {2}rev 12$/);
   });
@@ -85,7 +85,7 @@ describe('objects for scripts', () => {
 
   it('mark a snapshot that follows a gap', () => {
     const snapshot = { type: 'snapshot', revision: 12, nodes: [] } as const;
-    expect(treeEventRows({ ...snapshot, marked: true }, SEEN)[0]).toHaveProperty('marked', true);
-    expect(treeEventRows({ ...snapshot, marked: false }, SEEN)[0]).not.toHaveProperty('marked');
+    expect(treeEventRows({ ...snapshot, resync: true }, SEEN)[0]).toHaveProperty('marked', true);
+    expect(treeEventRows({ ...snapshot, resync: false }, SEEN)[0]).not.toHaveProperty('marked');
   });
 });

@@ -107,7 +107,7 @@ test('slow start begins when an instance becomes UP, not when it registers', asy
   await time.advance(8_000);
   balancing.setInstances(listOf([{}, {}]));
   await time.advance(2_000);
-  expect(balancing.describe('b').warmth).toBe(0.2);
+  expect(balancing.describe('b').slowStartFactor).toBe(0.2);
 });
 
 test('an instance that becomes a suspect keeps its health record', () => {

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { SILENT } from '../../../src/catalog/service-view.js';
 import { Balancing } from '../../../src/client/discovery/balancing.js';
 import { balancingTerms } from '../../../src/client/discovery/balancing-config.js';
-import type { DiscoverOptions, HealthEvent, Picked } from '../../../src/client/index.js';
+import type { DiscoverOptions, HealthEvent, PickHandle } from '../../../src/client/index.js';
 import type { Instance } from '../../../src/model/instance.js';
 import { TestTime } from '../../support/client/test-time.js';
 import { collect } from '../../support/collect.js';
@@ -87,7 +87,7 @@ test('a service of which too few are fit is used whole, and says so', () => {
 
 test('an instance that has its fill of requests is passed over, and when all have, the call is refused', () => {
   const { balancing } = setUp({ balancing: { limits: { maxRequests: 2 } } }, ...ABC);
-  const held: Picked[] = [];
+  const held: PickHandle[] = [];
   for (let i = 0; i < 6; i++) held.push(balancing.acquire()!);
   expect(() => balancing.acquire()).toThrowErrorMatchingInlineSnapshot(
     `[RollcallError: OVERLOADED: s: every instance has reached its limit of requests, or is being probed]`,

@@ -4,7 +4,7 @@ import { SILENT } from '../../../src/catalog/service-view.js';
 import { Balancing } from '../../../src/client/discovery/balancing.js';
 import { balancingTerms } from '../../../src/client/discovery/balancing-config.js';
 import { runPicked } from '../../../src/client/discovery/retrying-call.js';
-import type { AcquireOptions, CallEvent, Picked } from '../../../src/client/index.js';
+import type { AcquireOptions, CallEvent, PickHandle } from '../../../src/client/index.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { firstChoice, settle, TestTime } from '../../support/client/test-time.js';
 import { instance } from '../../support/instance.js';
@@ -19,7 +19,7 @@ function setUp(...ids: readonly string[]) {
   balancing.setInstances(ids.map((id) => instance({ id })));
   const calls: CallEvent[] = [];
   const watching = balancing.calls.watch((call) => calls.push(call));
-  const acquire = (wanted: AcquireOptions): Picked => {
+  const acquire = (wanted: AcquireOptions): PickHandle => {
     const picked = balancing.acquire(wanted);
     if (picked === undefined) throw new RollcallError('NO_INSTANCE', 'nobody');
     return picked;

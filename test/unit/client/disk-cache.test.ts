@@ -145,7 +145,7 @@ describe('a view without a member', () => {
 
   test('whose member is of another cluster lets go of all that it had from the file', async () => {
     const { known, watch } = await started(
-      roll({ history: 'c2.1', instances: instances('abcdef') }),
+      roll({ clusterEpoch: 'c2.1', instances: instances('abcdef') }),
     );
     watch.receive(snapshot(20, nodes('z')));
     await settle();

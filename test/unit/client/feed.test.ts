@@ -36,7 +36,7 @@ describe('a watch that begins with what is there', () => {
     expect(feed.start()).toEqual({ path: '/s', scope: 1, snapshot: true });
     expect(feed.receive(snapshot(5, ['/s/a'], { complete: false }))).toEqual([]);
     const [shown] = feed.receive(snapshot(5, ['/s/b']));
-    expect(shown).toMatchObject({ type: 'snapshot', revision: 5, marked: false });
+    expect(shown).toMatchObject({ type: 'snapshot', revision: 5, resync: false });
     expect(shown).toHaveProperty('nodes.length', 2);
   });
 
@@ -120,7 +120,7 @@ describe('after a gap', () => {
     const feed = children();
     feed.receive(snapshot(5, ['/s/a']));
     const [again] = feed.receive(snapshot(50, ['/s/b']));
-    expect(again).toMatchObject({ revision: 50, marked: true });
+    expect(again).toMatchObject({ revision: 50, resync: true });
   });
 
   test('a reader that gave up what was kept starts with a marked snapshot', () => {
@@ -129,7 +129,7 @@ describe('after a gap', () => {
     feed.forget();
     expect(feed.start()).toMatchObject({ snapshot: true });
     expect(feed.receive(events(6, ['created', '/s/a']))).toEqual([]);
-    expect(feed.receive(snapshot(6, ['/s/a']))[0]).toMatchObject({ marked: true });
+    expect(feed.receive(snapshot(6, ['/s/a']))[0]).toMatchObject({ resync: true });
   });
 
   test('a member that lags is followed in silence until it has caught up', () => {
@@ -151,7 +151,7 @@ describe('after a gap', () => {
     feed.start();
     feed.receive(snapshot(10, ['/s/a'], { marked: true }));
     expect(feed.confirm(19)).toEqual([]);
-    expect(feed.confirm(20)).toMatchObject([{ type: 'snapshot', revision: 20, marked: true }]);
+    expect(feed.confirm(20)).toMatchObject([{ type: 'snapshot', revision: 20, resync: true }]);
   });
 });
 
@@ -161,7 +161,7 @@ describe('from a revision that this cluster never reached', () => {
   test('shows what there is at once, and goes on from there', () => {
     const feed = children(1_000);
     const [shown] = feed.receive(snapshot(10, ['/s/a'], foreign));
-    expect(shown).toMatchObject({ type: 'snapshot', revision: 10, marked: true });
+    expect(shown).toMatchObject({ type: 'snapshot', revision: 10, resync: true });
     expect(feed.receive(events(11, ['created', '/s/b']))[0]).toMatchObject({ type: 'change' });
     expect(feed.start()).toMatchObject({ afterRevision: 11 });
   });
@@ -171,7 +171,7 @@ describe('from a revision that this cluster never reached', () => {
     feed.receive(snapshot(10, ['/s/a'], { ...foreign, complete: false }));
     expect(feed.start()).toMatchObject({ snapshot: true });
     const [shown] = feed.receive(snapshot(9, ['/s/b']));
-    expect(shown).toMatchObject({ revision: 9, marked: true, nodes: [{ path: '/s/b' }] });
+    expect(shown).toMatchObject({ revision: 9, resync: true, nodes: [{ path: '/s/b' }] });
   });
 });
 

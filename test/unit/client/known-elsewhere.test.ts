@@ -35,7 +35,7 @@ test('is the former list, STALE, while nobody is there, until that is confirmed'
   await time.advance(2_900);
   expect([reads.length, new Set(seen)]).toEqual([0, new Set(['STALE abc'])]);
   await time.advance(200);
-  reads[0]!.resolve({ instances: [], revision: 2, history: OTHER });
+  reads[0]!.resolve({ instances: [], revision: 2, clusterEpoch: OTHER });
   await settle();
   expect([shown(known), known.ageMs]).toEqual(['CONFIRMED_EMPTY ', 0]);
 });
@@ -45,7 +45,7 @@ test('is not nobody by a read that the former cluster has answered', async () =>
   replace();
   watch.receive(snapshot(1, []));
   await time.advance(3_100);
-  reads[0]!.resolve({ instances: [], revision: 95, history: 'c1.1' });
+  reads[0]!.resolve({ instances: [], revision: 95, clusterEpoch: 'c1.1' });
   await settle();
   expect(shown(known)).toBe('STALE abc');
 });

@@ -79,7 +79,7 @@ describe('a client', () => {
     const made = connect('127.0.0.1:1');
     onTestFinished(() => made.close());
     expect(() => made.discover('a/b')).toThrow(errorWith('INVALID_ARGUMENT'));
-    expect(() => made.roll('')).toThrow(errorWith('INVALID_ARGUMENT'));
+    expect(() => made.watchInstances('')).toThrow(errorWith('INVALID_ARGUMENT'));
     expect(() => made.discover('a', { balancer: 'best' as 'p2c' })).toThrow(
       errorWith('INVALID_ARGUMENT', 'balancer'),
     );

@@ -38,7 +38,7 @@ function follow({ tree }: Started): string[] {
 function shown(event: WatchEvent): string {
   if (event.type === 'snapshot') {
     const nodes = event.nodes.map(({ path }) => path).join();
-    return `snapshot ${event.revision} ${event.history} [${nodes}]${event.marked ? ' marked' : ''}`;
+    return `snapshot ${event.revision} ${event.clusterEpoch} [${nodes}]${event.resync ? ' marked' : ''}`;
   }
   return event.type === 'change' ? `change ${event.revision}` : event.type;
 }

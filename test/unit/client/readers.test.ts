@@ -147,14 +147,14 @@ describe('a watch', () => {
     const { watch, running, changes } = setUpWatch({ buffer: 4 });
     const events = watch[Symbol.asyncIterator]();
     watch.receive(snapshot(1));
-    expect((await events.next()).value).toMatchObject({ type: 'snapshot', marked: false });
+    expect((await events.next()).value).toMatchObject({ type: 'snapshot', resync: false });
     changes(1_000, 2);
     expect([running.size, watch.describe().buffered]).toEqual([0, 0]);
     const next = events.next();
     await settle();
     expect(running.size).toBe(1);
     watch.receive(snapshot(2_000));
-    expect((await next).value).toMatchObject({ type: 'snapshot', revision: 2_000, marked: true });
+    expect((await next).value).toMatchObject({ type: 'snapshot', revision: 2_000, resync: true });
   });
 
   test('past its buffer fails, if that was asked for', async () => {

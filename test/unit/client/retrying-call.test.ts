@@ -339,7 +339,7 @@ describe('the buffer of a watch', () => {
     expect([buffer.push(live), buffer.push(live), buffer.push(live)]).toEqual([true, true, false]);
     const big = new EventBuffer(100);
     const node = { path: '/x', data: Buffer.alloc(10 * 1024 * 1024), stat: undefined! };
-    const snapshot = { type: 'snapshot', revision: 1, nodes: [node], marked: false } as const;
+    const snapshot = { type: 'snapshot', revision: 1, nodes: [node], resync: false } as const;
     expect([big.push(snapshot), big.push(snapshot)]).toEqual([true, false]);
   });
 });

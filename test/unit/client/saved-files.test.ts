@@ -27,7 +27,7 @@ function decoded(bytes: Buffer, subject: SavedSubject = SUBJECT): DecodedRoll {
 
 describe('the text of a saved list', () => {
   test('holds the list as it was', () => {
-    const override = { action: 'drain', who: 'ada', reason: 'x\t\n', until: 7 } as const;
+    const override = { action: 'drain', actor: 'ada', reason: 'x\t\n', until: 7 } as const;
     const drained: Instance = {
       ...instance('d'),
       state: 'DRAINING',

@@ -73,7 +73,7 @@ describe('a client', () => {
     ['a later time of the same revision', { currentAt: 7 }, { currentAt: 5 }],
     [
       'a later time, of another cluster',
-      { history: 'c2.1', revision: 1, currentAt: 7 },
+      { clusterEpoch: 'c2.1', revision: 1, currentAt: 7 },
       { currentAt: 5 },
     ],
   ])('does not write over what another process has written: %s', async (_, theirs, ours) => {
@@ -89,9 +89,9 @@ describe('a client', () => {
     ['an earlier revision', { revision: 8, currentAt: 7 }],
     [
       'a higher revision of another cluster, earlier',
-      { history: 'c2.1', revision: 99, currentAt: 1 },
+      { clusterEpoch: 'c2.1', revision: 99, currentAt: 1 },
     ],
-    ['a time that has not come', { history: '', currentAt: 4_000_000_000_000 }],
+    ['a time that has not come', { clusterEpoch: '', currentAt: 4_000_000_000_000 }],
   ])('writes over what is older: %s', async (_, theirs) => {
     const folder = newFolder();
     await new RollFiles(folder).write(SUBJECT, roll(theirs));
@@ -156,7 +156,7 @@ describe('a client', () => {
 
   test('uses no list of a cluster that is not the one it knows', async () => {
     const folder = newFolder();
-    await new RollFiles(folder).write(SUBJECT, roll({ history: 'c2.1' }));
+    await new RollFiles(folder).write(SUBJECT, roll({ clusterEpoch: 'c2.1' }));
     const { keeper, log } = keeping(folder);
     expect(await keeper.open(source(undefined).asked).load()).toBeUndefined();
     expect(log.lines.at(-1)).toMatchInlineSnapshot(
@@ -164,7 +164,7 @@ describe('a client', () => {
     );
     await keeper.close();
     const unsure = keeping(folder, { history: '' }).keeper;
-    expect((await unsure.open(source(undefined).asked).load())?.history).toBe('c2.1');
+    expect((await unsure.open(source(undefined).asked).load())?.clusterEpoch).toBe('c2.1');
     await unsure.close();
   });
 });

@@ -154,19 +154,19 @@ describe('a body is turned away before it is proposed', () => {
     kind: 'setQuota',
     path: '/a',
     limits: { nodes: 1, bytes: 0 },
-    who: 'ann',
-    why: '',
+    actor: 'ann',
+    reason: '',
   } as const;
   const settings = {
     kind: 'setSettings',
     service: 's',
     data: new Uint8Array(),
     version: 0,
-    who: 'ann',
-    why: '',
+    actor: 'ann',
+    reason: '',
   } as const;
   const role = { kind: 'role', grants: ['read web'] } as const;
-  const rule = { kind: 'setRule', name: 'dev', rule: role, who: '', why: '' } as const;
+  const rule = { kind: 'setRule', name: 'dev', rule: role, actor: '', reason: '' } as const;
   const holder = { kind: 'holder', roles: ['caller'] } as const;
   const token = { kind: 'token', roles: ['caller'], hash: 'ab'.repeat(32), expiresAt: 0 } as const;
   const issuer = { kind: 'issuer', issuer: 'https://a.b', audience: 'r', keys: '' } as const;
@@ -214,7 +214,7 @@ describe('a body is turned away before it is proposed', () => {
     ['grace too short to report', { ...open, graceMs: 249 }, 'INVALID_ARGUMENT'],
     ['label beyond its bytes', { ...open, label: 'é'.repeat(129) }, 'TOO_LARGE'],
     ['quota below zero', { ...quota, limits: { nodes: -1, bytes: 0 } }, 'INVALID_ARGUMENT'],
-    ['reason beyond its bytes', { ...quota, why: 'x'.repeat(1025) }, 'TOO_LARGE'],
+    ['reason beyond its bytes', { ...quota, reason: 'x'.repeat(1025) }, 'TOO_LARGE'],
     ['settings beyond their bytes', { ...settings, data: large }, 'TOO_LARGE'],
     ['settings of no version', { ...settings, version: -2 }, 'INVALID_ARGUMENT'],
     ['role that grants nothing', { ...rule, rule: { ...role, grants: [] } }, 'INVALID_ARGUMENT'],

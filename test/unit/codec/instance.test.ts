@@ -127,7 +127,7 @@ describe('an instance', () => {
 
   it('under an operator’s override is draining, and says so', () => {
     const revision = asRevision(stat.modifyRevision + 1);
-    const override = { action: 'drain', who: 'ops', reason: '', until: 0, revision } as const;
+    const override = { action: 'drain', actor: 'ops', reason: '', until: 0, revision } as const;
     const instance = decodeInstance(nodeOf(plain, override));
     expect(instance).toMatchObject({ state: 'DRAINING', overridden: true, revision });
   });

@@ -77,7 +77,7 @@ function node(path: string, data: Uint8Array, changes: Partial<NodeStat> = {}): 
   return { table: 'node', path, stat, author: undefined, data, acl: [] };
 }
 
-const ANN = { who: 'ann as token:ops', why: 'more room' } as const;
+const ANN = { actor: 'ann as token:ops', reason: 'more room' } as const;
 const LIMITS = { ...node('/limits', bytes('{"rps":100}')), author: ANN };
 
 const STAGING = rootOf('staging');
@@ -173,13 +173,13 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     table: 'override',
     service: 'web',
     id: 'vm-1-80',
-    override: { action: 'drain', who: 'ann', reason: 'disk', until: TIME, revision: rev(12) },
+    override: { action: 'drain', actor: 'ann', reason: 'disk', until: TIME, revision: rev(12) },
   },
   'an override in a namespace': {
     table: 'override',
     service: `${STAGING}/web`,
     id: 'vm-1-80',
-    override: { action: 'drain', who: 'ann', reason: '', until: 0, revision: rev(12) },
+    override: { action: 'drain', actor: 'ann', reason: '', until: 0, revision: rev(12) },
   },
   'the root': node('/', bytes('')),
   'a node with an access list': {
@@ -214,8 +214,8 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     timeoutMs: 10_000,
     graceMs: 2_000,
     member: MEMBER,
-    who: '',
-    why: '',
+    actor: '',
+    actorReason: '',
   },
   'an audit entry': {
     table: 'audit',
@@ -223,8 +223,8 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     time: TIME,
     action: 'drain',
     subject: 'web/vm-1-80',
-    who: 'ann',
-    why: 'disk',
+    actor: 'ann',
+    reason: 'disk',
   },
   'the cluster version': { table: 'version', version: 11, isAuto: false },
   'a cluster version that rises by itself': { table: 'version', version: 12, isAuto: true },
@@ -249,7 +249,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     ordinal: 1,
     time: TIME,
     isDeleted: true,
-    by: { who: 'ip:10.0.0.7', why: '' },
+    by: { actor: 'ip:10.0.0.7', reason: '' },
     node: encodeRow(LIMITS).value,
   },
   'a suspect': {
@@ -312,24 +312,24 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
     kind: 'upgrade',
     version: 12,
     isAuto: true,
-    who: 'ada@ops',
-    why: '',
+    actor: 'ada@ops',
+    reason: '',
   },
   'a rule of access': {
     kind: 'setRule',
     name: 'cert:ann',
     rule: { kind: 'holder', roles: ['admin'] },
-    who: 'bob',
-    why: 'on call',
+    actor: 'bob',
+    reason: 'on call',
   },
-  'a rule that goes': { kind: 'removeRule', what: 'token', name: 'web', who: 'bob', why: '' },
-  'a new namespace': { kind: 'createNamespace', name: 'staging', who: 'bob', why: '' },
+  'a rule that goes': { kind: 'removeRule', what: 'token', name: 'web', actor: 'bob', reason: '' },
+  'a new namespace': { kind: 'createNamespace', name: 'staging', actor: 'bob', reason: '' },
   'a namespace that goes': {
     kind: 'removeNamespace',
     name: 'staging',
     recursive: true,
-    who: 'bob',
-    why: '',
+    actor: 'bob',
+    reason: '',
   },
   'a change in a namespace': set('/jobs', 'x'),
   'an end after which instances stay': {
@@ -348,7 +348,12 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
     action: 'unlist',
   },
   'a probe timeout': { kind: 'reportTimeout', service: 'web', id: 'vm-1-80', timeoutMs: 15_000 },
-  'a word against suspects': { kind: 'dropSuspects', service: 'web', who: 'ann', why: 'rack 7' },
+  'a word against suspects': {
+    kind: 'dropSuspects',
+    service: 'web',
+    actor: 'ann',
+    reason: 'rack 7',
+  },
   'a refusal in the place of a change': {
     kind: 'refuse',
     bodyHash: 0xfeed,
@@ -410,7 +415,7 @@ export const CONFIGURATIONS: Readonly<Record<string, Configuration>> = {
   'an operator wants five voters': {
     ...FOUNDERS,
     target: 5,
-    act: { action: 'memberVoters', subject: '5', who: 'ada@ops', why: 'a third rack' },
+    act: { action: 'memberVoters', subject: '5', actor: 'ada@ops', reason: 'a third rack' },
   },
 };
 

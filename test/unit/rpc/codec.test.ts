@@ -111,7 +111,7 @@ describe('a received message made plain', () => {
     const { decode, encode } = codec('QuotasResponse');
     const received = decode(encode({ quotas: [{ path: '/a', nodes: 2 }] }));
     expect({ ...received }).not.toHaveProperty('revision');
-    const quota = { path: '/a', nodesMax: 0, bytesMax: 0, nodes: 2, bytes: 0 };
+    const quota = { path: '/a', maxNodes: 0, maxBytes: 0, nodes: 2, bytes: 0 };
     expect({ ...plainOf(received) }).toStrictEqual({ quotas: [quota], revision: 0 });
   });
 });

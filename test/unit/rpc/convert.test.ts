@@ -38,7 +38,7 @@ const stat: NodeStat = {
 
 const override = {
   action: 'deregister',
-  who: 'ops',
+  actor: 'ops',
   reason: 'broken',
   until: 99,
   revision: asRevision(8),

@@ -143,7 +143,13 @@ test('an hour is kept by service, a quarter of it by instance, and a clock set b
 
 test('an instance that has just left the roll is told apart, one that never was there is not', () => {
   const setting = new Setting('web/a');
-  const deregister = { kind: 'deregister', service: 'web', id: 'a', who: 'ann', why: '' } as const;
+  const deregister = {
+    kind: 'deregister',
+    service: 'web',
+    id: 'a',
+    actor: 'ann',
+    reason: '',
+  } as const;
   setting.driver.apply({ ...deregister, incarnation: 0 as never });
   const ann = setting.caller();
   ann(report('web/a', 1_000));

@@ -18,7 +18,7 @@ function begin() {
   const trio = new Trio();
   const admin = trio.connect(trio.leader, ['cert:root']);
   const rule = (name: string, wanted: Rule) => {
-    admin.write({ kind: 'setRule', name, rule: wanted, who: '', why: '' });
+    admin.write({ kind: 'setRule', name, rule: wanted, actor: '', reason: '' });
     trio.turn();
   };
   rule('cert:root', { kind: 'holder', roles: ['admin'] });

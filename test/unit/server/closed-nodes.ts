@@ -32,7 +32,7 @@ export function join(solo: Solo, identities: readonly string[]): TestClient {
 
 export function ask(solo: Solo, client: TestClient, query: Query): Delivery | undefined {
   const request = { type: 'read', id: 901, timeoutMs: 0, consistency: 'session' } as const;
-  client.submit({ ...request, query, floor: rev(0) });
+  client.submit({ ...request, query, minRevision: rev(0) });
   solo.turn();
   return client.deliveries.findLast((one) => 'id' in one && one.id === 901);
 }

@@ -78,7 +78,7 @@ describe('a read', () => {
     admin.write(register('web', 'x', { isStatic: true }));
     admin.write(register('web', 'gone', { isStatic: true }));
     const override = { kind: 'setOverride', service: 'web', id: 'gone', until: 0 } as const;
-    admin.write({ ...override, action: 'deregister', who: 'ann', reason: 'a secret' });
+    admin.write({ ...override, action: 'deregister', actor: 'ann', reason: 'a secret' });
     admin.write(setAcl('/services/web', onlyAnn));
     solo.turn();
     const stranger = join(solo, []);

@@ -44,7 +44,7 @@ const STATES: Readonly<Record<string, () => Driver>> = {
   'with nothing that a restore ends': () => {
     const driver = drivenState();
     for (const { id } of driver.tree.sessionInfos({ after: 0 as never, limit: 9 }).sessions)
-      driver.ask({ kind: 'revokeSession', session: id, who: '', why: '' });
+      driver.ask({ kind: 'revokeSession', session: id, actor: '', reason: '' });
     return driver;
   },
 };

@@ -24,7 +24,7 @@ const touched: Delivery = { type: 'touched', number: 1 };
 function read(connection: ClientConnection, id: number): Slot {
   const query = { type: 'get', path: '/a' } as const;
   const base = { type: 'read', id, timeoutMs: 0, query } as const;
-  const work: ReadRequest = { ...base, consistency: 'session', floor: rev(0) };
+  const work: ReadRequest = { ...base, consistency: 'session', minRevision: rev(0) };
   return connection.open(id, 0, work);
 }
 

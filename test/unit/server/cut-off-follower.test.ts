@@ -90,7 +90,7 @@ describe('a follower without its leader', () => {
       timeoutMs: 600,
       query: { type: 'get', path: '/a' },
       consistency: 'linearizable',
-      floor: rev(0),
+      minRevision: rev(0),
     });
     trio.pass(500);
     expect(client.take()).not.toContain('800 NO_QUORUM');
@@ -104,10 +104,10 @@ describe('a follower without its leader', () => {
     const writer = trio.connect(trio.leader);
     writer.write(create('/b'));
     trio.pass(60);
-    const floor = trio.leader.tree.revision;
+    const minRevision = trio.leader.tree.revision;
     const client = trio.connect(follower);
     const query = { type: 'get', path: '/b' } as const;
-    const read = { type: 'read', query, consistency: 'session', floor } as const;
+    const read = { type: 'read', query, consistency: 'session', minRevision } as const;
     client.submit({ ...read, id: 1, timeoutMs: 400 });
     client.submit({ ...read, id: 2, timeoutMs: 20_000 });
     trio.pass(390);

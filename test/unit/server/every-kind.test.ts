@@ -23,7 +23,7 @@ type Examples<Each, Key extends keyof Each> = {
   readonly [Name in Each[Key] & string]: Extract<Each, { readonly [K in Key]: Name }>;
 };
 
-const BY = { who: 'ann', why: '' };
+const BY = { actor: 'ann', reason: '' };
 const OF = { service: 'web', id: 'a' };
 /** Stands in every name and every value of the default namespace, and in no example. */
 const SECRET = 'hidden';
@@ -73,7 +73,7 @@ const COMMANDS: Examples<CommandBody, 'kind'> = {
     incarnation: FIRST,
   },
   deregister: { kind: 'deregister', ...OF, incarnation: asRevision(0), ...BY },
-  setOverride: { kind: 'setOverride', ...OF, action: 'drain', who: 'ann', reason: '', until: 0 },
+  setOverride: { kind: 'setOverride', ...OF, action: 'drain', actor: 'ann', reason: '', until: 0 },
   expireOverride: { kind: 'expireOverride', ...OF, revision: FIRST },
   setSettings: { kind: 'setSettings', service: 'web', data: bytes('{}'), version: -1, ...BY },
   markDigest: { kind: 'markDigest' },
@@ -145,8 +145,8 @@ function furnished(): Solo {
       service: 'web',
       id: 'b',
       incarnation: asRevision(0),
-      who: SECRET,
-      why: '',
+      actor: SECRET,
+      reason: '',
     },
     { ...COMMANDS.setOverride, id: SECRET },
     { ...COMMANDS.setSettings, data: bytes(`{"fields":{"x-a":"${SECRET}"}}`) },

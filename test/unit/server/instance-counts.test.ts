@@ -30,7 +30,7 @@ test('a service that is to have instances is counted wherever its name stands, a
     ['none', '3'],
   ] as const) {
     const data = bytes(JSON.stringify({ fields: { expected } }));
-    driver.apply({ kind: 'setSettings', service, data, version: -1, who: '', why: '' });
+    driver.apply({ kind: 'setSettings', service, data, version: -1, actor: '', reason: '' });
   }
   const { expectations } = await countInstances(
     () => driver.tree,

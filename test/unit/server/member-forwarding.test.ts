@@ -4,7 +4,7 @@ import { PASSED_QUESTIONS_MAX } from '../../../src/model/limits.js';
 import { PassedQuestions } from '../../../src/server/member-forwarding.js';
 import type { MemberView } from '../../../src/server/service.js';
 
-const QUESTION = { question: new Uint8Array(), client: '10.0.0.1:1', proven: [], namespace: '' };
+const QUESTION = { request: new Uint8Array(), client: '10.0.0.1:1', identities: [], namespace: '' };
 const OPERATOR = 'token:ann';
 
 test('one caller leaves others some of the questions under way, and operators the last', async () => {
@@ -14,7 +14,7 @@ test('one caller leaves others some of the questions under way, and operators th
     self: () => 'r1',
     members: () => [member],
     transport: {
-      ask: () => new Promise((resolve) => answers.push(() => resolve(QUESTION.question))),
+      ask: () => new Promise((resolve) => answers.push(() => resolve(QUESTION.request))),
     },
     isOperator: (identities) => identities.includes(OPERATOR),
   });

@@ -69,7 +69,7 @@ test('a voter that is silent for long enough makes room for its successor', () =
   expect(proposed).toEqual([]);
   pass(TICK_MS, ['r3', 'successor']);
   expect(proposed[0]?.voters.map(({ id }) => id)).toEqual(['r1', 'r3']);
-  expect(proposed[0]?.act).toMatchObject({ action: 'memberRemove', who: 'as member:r1' });
+  expect(proposed[0]?.act).toMatchObject({ action: 'memberRemove', actor: 'as member:r1' });
 });
 
 test('one that lives does not, though this process stood still and hears the others first', () => {
@@ -93,7 +93,7 @@ test('nor one that the leader before could hear, and this one could not', () => 
 
 test('a removed name is let in again while its newcomer also asks members that are dead', () => {
   const { pass, ask } = create();
-  const by = { who: 'ada', why: '' };
+  const by = { actor: 'ada', reason: '' };
   const add = { action: 'add', name: 'r4', isDryRun: true, by } as const;
   expect(ask(add)).toBe('INVALID_ARGUMENT');
   expect(ask({ action: 'join', member: member('r4'), by })).toBe('DENIED');

@@ -11,7 +11,7 @@ import { Peers } from '../../../src/server/peers.js';
 
 const long = 'x'.repeat(600);
 const self = { self: asMemberId('r2'), boot: 1 };
-const by = { who: 'ada', why: '' };
+const by = { actor: 'ada', reason: '' };
 const join = (changed: object): MembershipRequest => ({
   action: 'join',
   by,

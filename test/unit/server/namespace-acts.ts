@@ -17,7 +17,7 @@ const PATHS = ['/', '/a', '/a/b', '/a/b/c', '/b', '/services', '/services/web', 
 const path = fc.constantFrom(...PATHS);
 const service = fc.constantFrom('web', 'mail');
 const id = fc.constantFrom('1', '2');
-const BY = { who: 'ann', why: 'a test' };
+const BY = { actor: 'ann', reason: 'a test' };
 const SETTINGS = { data: bytes('{}'), ...BY };
 
 const operation: fc.Arbitrary<TreeOperation> = fc.oneof(

@@ -8,7 +8,7 @@ import { bytes, create, register, set, setQuota } from '../../support/state/driv
 import { type Act, act, perform, seenBy } from './namespace-acts.js';
 import { Solo, type TestClient } from './support.js';
 
-const BY = { who: 'ann', why: '' };
+const BY = { actor: 'ann', reason: '' };
 const created = (name: string) => ({ kind: 'createNamespace', name, ...BY }) as const;
 const holder = (...roles: string[]): Rule => ({ kind: 'holder', roles });
 const setRule = (name: string, rule: Rule) => ({ kind: 'setRule', name, rule, ...BY }) as const;
@@ -280,7 +280,7 @@ describe('a namespace', () => {
       { answer: { entries: [] } },
       { answer: { rules: [] } },
       { outcome: { type: 'done' } },
-      { type: 'snapshot', nodes: [], marked: true },
+      { type: 'snapshot', nodes: [], resync: true },
     ]);
   });
 
@@ -290,7 +290,13 @@ describe('a namespace', () => {
     for (const name of NAMES) shared.do(create('/t', { nodeKind: 'ttl', ttlMs: 3_000 }), name);
     shared.do(register('web', '1', { isStatic: true }), 'a');
     const until = 1_790_000_000_000 + solo.nowMs + 3_000;
-    const drain = { kind: 'setOverride', action: 'drain', who: 'ann', reason: '', until } as const;
+    const drain = {
+      kind: 'setOverride',
+      action: 'drain',
+      actor: 'ann',
+      reason: '',
+      until,
+    } as const;
     shared.do({ ...drain, service: 'web', id: '1' }, 'a');
     const isThere = (name: string) =>
       shared.answer(shared.connect({ namespace: name }), (one) => one.read('/t'));
@@ -300,7 +306,10 @@ describe('a namespace', () => {
     const client = shared.connect({ namespace: 'a' });
     client.ask({ type: 'audit', before: 0 as never, limit: 0, withValues: true });
     solo.turn();
-    const acts = [{ action: 'overrideExpired', subject: 'web/1', who: 'ann' }, { action: 'drain' }];
+    const acts = [
+      { action: 'overrideExpired', subject: 'web/1', actor: 'ann' },
+      { action: 'drain' },
+    ];
     expect(client.deliveries).toMatchObject([{ answer: { entries: acts } }]);
     solo.core.tree.checkTree();
   });

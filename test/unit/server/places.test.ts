@@ -46,7 +46,7 @@ it('the last sessions are for operators', () => {
   const solo = Solo.led({ sessionsMax: LIMIT });
   const admin = solo.connect({ identities: ['cert:root'] });
   const rule: Rule = { kind: 'holder', roles: ['admin'] };
-  admin.write({ kind: 'setRule', name: 'cert:root', rule, who: '', why: '' });
+  admin.write({ kind: 'setRule', name: 'cert:root', rule, actor: '', reason: '' });
   const answers: string[] = [];
   for (let i = 1; i <= LIMIT; i++) {
     const client = solo.connect({ identities: [`ip:10.0.0.${i}`] });

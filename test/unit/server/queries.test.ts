@@ -148,7 +148,12 @@ describe('what is asked of several places at once', () => {
   it('is refused when it is too many', () => {
     const solo = Solo.led();
     const client = solo.connect();
-    const request = { type: 'read', timeoutMs: 0, consistency: 'session', floor: rev(0) } as const;
+    const request = {
+      type: 'read',
+      timeoutMs: 0,
+      consistency: 'session',
+      minRevision: rev(0),
+    } as const;
     const queries = Array.from(
       { length: POINT_READS_MAX },
       () => ({ type: 'stat', path: '/' }) as const,
@@ -194,7 +199,13 @@ describe('a service', () => {
     const { driver } = begin();
     driver.apply(register('web', 'a', { isStatic: true }));
     const data = new TextEncoder().encode('{"policy":"p2c","minimumHealthy":50}');
-    const set = { kind: 'setSettings', service: 'web', version: -1, who: 'ann', why: '' } as const;
+    const set = {
+      kind: 'setSettings',
+      service: 'web',
+      version: -1,
+      actor: 'ann',
+      reason: '',
+    } as const;
     const { revision } = driver.apply({ ...set, data }).applied!;
     const asker = { ...nobody, watches: { subscribersOf: () => 7 } };
     const query = { type: 'service', service: 'web' } as const;
@@ -266,16 +277,16 @@ describe('a list for operators', () => {
     const { driver, ask } = begin();
     driver.apply(register('web', 'a', { isStatic: true }));
     const drain = { kind: 'setOverride', service: 'web', id: 'a', action: 'drain' } as const;
-    driver.apply({ ...drain, who: 'ann', reason: 'deploy', until: 0 });
+    driver.apply({ ...drain, actor: 'ann', reason: 'deploy', until: 0 });
     const limits = { nodes: 10, bytes: 0 };
-    driver.apply({ kind: 'setQuota', path: '/services', limits, who: 'bob', why: '' });
+    driver.apply({ kind: 'setQuota', path: '/services', limits, actor: 'bob', reason: '' });
     driver.apply({
       kind: 'deregister',
       service: 'web',
       id: 'a',
       incarnation: rev(0),
-      who: 'ann',
-      why: 'gone',
+      actor: 'ann',
+      reason: 'gone',
     });
     const { entries } = ask<'audit'>({
       type: 'audit',
@@ -388,7 +399,7 @@ describe('the suspects query', () => {
 
   it('returns only the suspects of the namespace of the caller', () => {
     const { driver } = begin();
-    driver.apply({ kind: 'createNamespace', name: 'staging', who: 'ann', why: '' });
+    driver.apply({ kind: 'createNamespace', name: 'staging', actor: 'ann', reason: '' });
     timeOut(driver, [register('web', 'a')], { namespace: 'staging' });
     expect(ids(driver, {})).toBe('');
     expect(evaluate(driver.tree, query, { ...nobody, root: rootOf('staging') })).toMatchObject({

@@ -48,7 +48,7 @@ class Setting {
 
   read(id: number, deadlineMs: number, floor = 0): void {
     const query = { type: 'get', path: '/' } as const;
-    const base = { type: 'read', id, timeoutMs: 0, query, floor: rev(floor) } as const;
+    const base = { type: 'read', id, timeoutMs: 0, query, minRevision: rev(floor) } as const;
     const consistency = floor === 0 ? 'linearizable' : 'session';
     const request: ReadRequest = { ...base, consistency };
     this.reads.add(this.lone.connection.open(id, deadlineMs, request), request);

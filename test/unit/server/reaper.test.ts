@@ -94,7 +94,7 @@ describe('a container', () => {
   it('of a service goes after its last instance, but not while it has settings', () => {
     const setting = new Setting();
     const data = new TextEncoder().encode('{"policy":"p2c"}');
-    const settings = { kind: 'setSettings', version: -1, who: '', why: '' } as const;
+    const settings = { kind: 'setSettings', version: -1, actor: '', reason: '' } as const;
     for (const service of ['bare', 'set'])
       setting.do(register(service, 'a', { isStatic: true }), remove(`/services/${service}/a`));
     setting.do({ ...settings, service: 'set', data });
@@ -204,7 +204,7 @@ describe('an override', () => {
     service: 'web',
     id,
     action: 'drain',
-    who: 'ann',
+    actor: 'ann',
     reason: 'test',
     until,
   });

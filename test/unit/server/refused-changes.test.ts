@@ -14,7 +14,7 @@ function begin() {
   const solo = Solo.led();
   const admin = solo.connect({ identities: ['cert:root'] });
   const rule = (name: string, wanted: Rule) =>
-    admin.write({ kind: 'setRule', name, rule: wanted, who: '', why: '' });
+    admin.write({ kind: 'setRule', name, rule: wanted, actor: '', reason: '' });
   for (const path of ['/a', '/b']) admin.write(create(path));
   rule('cert:root', holder('admin'));
   rule('writer', { kind: 'role', grants: ['write /a', 'read /'] });
@@ -66,10 +66,10 @@ it('are taken when they were allowed a moment before, though this member has not
     ['cert:ann', holder('caller')],
     ['', { kind: 'mode', mode: 'enforce' }],
   ] as const)
-    write({ kind: 'setRule', name, rule, who: '', why: '' });
+    write({ kind: 'setRule', name, rule, actor: '', reason: '' });
   trio.pass(500);
   trio.cut.add(trio.idOf(behind!));
-  write({ kind: 'setRule', name: 'cert:ann', rule: holder('operator'), who: '', why: '' });
+  write({ kind: 'setRule', name: 'cert:ann', rule: holder('operator'), actor: '', reason: '' });
   trio.cut.clear();
   const ann = trio.connect(behind!, ['cert:ann']);
   const asked = ann.write(set('/b', LARGE));

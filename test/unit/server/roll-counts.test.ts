@@ -40,8 +40,8 @@ it('each change of a service that was asked for is counted, and dates the counts
     service: 'web',
     id: 'b',
     incarnation: 0 as never,
-    who: 'ann',
-    why: '',
+    actor: 'ann',
+    reason: '',
   });
   expect(counts.of('web')).toMatchObject({ ...NONE, up: 1, since: driver.time });
 });
@@ -54,7 +54,7 @@ it('who drains by the word of an operator is counted as draining', () => {
     service: 'web',
     id: 'a',
     action: 'drain',
-    who: 'ann',
+    actor: 'ann',
     reason: '',
     until: 0,
   } as const;
@@ -70,8 +70,8 @@ it('a service that nobody is in any more is as it is since the last one left', (
     service: 'web',
     id: 'a',
     incarnation: 0 as never,
-    who: 'ann',
-    why: '',
+    actor: 'ann',
+    reason: '',
   });
   const leftAt = driver.time;
   apply(register('other', 'a', { isStatic: true }));

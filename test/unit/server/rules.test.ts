@@ -15,7 +15,7 @@ function begin() {
   const solo = Solo.led();
   const admin = solo.connect(ADMIN);
   const rule = (name: string, wanted: Rule) => {
-    apply(solo, admin, { kind: 'setRule', name, rule: wanted, who: 'ann', why: '' });
+    apply(solo, admin, { kind: 'setRule', name, rule: wanted, actor: 'ann', reason: '' });
   };
   apply(solo, admin, create('/a'));
   rule('cert:root', holder('admin'));

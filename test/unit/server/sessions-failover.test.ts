@@ -80,7 +80,7 @@ describe('a session whose member is cut off before it can report', () => {
       [
         'the end of another session',
         (client, session) =>
-          `${client.write({ kind: 'revokeSession', session, who: 'ann', why: 'x' }, 2)} removed`,
+          `${client.write({ kind: 'revokeSession', session, actor: 'ann', reason: 'x' }, 2)} removed`,
       ],
       [
         'what no member can read',

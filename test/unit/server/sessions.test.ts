@@ -10,8 +10,8 @@ function revoke(client: TestClient, session: number): number {
   return client.write({
     kind: 'revokeSession',
     session: session as never,
-    who: 'ann',
-    why: 'runaway',
+    actor: 'ann',
+    reason: 'runaway',
   });
 }
 
@@ -32,7 +32,7 @@ describe('a session that an operator revokes', () => {
     expect(watcher.take()).toContain('deleted /mine');
     expect(solo.ended).toEqual(['revoke']);
     const [act] = solo.core.tree.audit({ before: 0 as never, limit: 1 }).entries;
-    expect(act).toMatchObject({ action: 'revoke', who: 'ann', why: 'runaway' });
+    expect(act).toMatchObject({ action: 'revoke', actor: 'ann', reason: 'runaway' });
   });
 
   it('may ask for nothing more, and its touches are not answered', () => {

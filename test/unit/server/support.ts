@@ -66,8 +66,8 @@ export class TestClient {
   ask(query: Query, options: { linearizable?: boolean; floor?: number } = {}): number {
     const id = this.#next++;
     const consistency = options.linearizable === true ? 'linearizable' : 'session';
-    const floor = rev(options.floor ?? 0);
-    this.submit({ type: 'read', id, timeoutMs: 0, query, consistency, floor });
+    const minRevision = rev(options.floor ?? 0);
+    this.submit({ type: 'read', id, timeoutMs: 0, query, consistency, minRevision });
     return id;
   }
 
@@ -120,8 +120,8 @@ export function shortly(delivery: Delivery): string {
     case 'events':
       return delivery.batch.events.map(({ type, path }) => `${type} ${path}`).join(', ');
     case 'snapshot': {
-      const { nodes, complete, marked } = delivery;
-      const kind = `${marked ? 'marked ' : ''}${complete ? 'complete' : 'partial'}`;
+      const { nodes, complete, resync } = delivery;
+      const kind = `${resync ? 'marked ' : ''}${complete ? 'complete' : 'partial'}`;
       return `${kind} [${nodes.map(({ path }) => path).join(' ')}]`;
     }
     case 'touched':

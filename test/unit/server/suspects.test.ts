@@ -86,7 +86,7 @@ class Fleet {
 
   configure(settings: Partial<ServiceSettings>): void {
     const data = encodeSettings({ ...NO_SETTINGS, ...settings });
-    const author = { who: 'ann', why: '' };
+    const author = { actor: 'ann', reason: '' };
     this.operate({ kind: 'setSettings', service: 'web', data, version: ANY_VERSION, ...author });
   }
 
@@ -162,7 +162,7 @@ describe('instances that time out', () => {
 
   it('are counted neither across services nor across namespaces', () => {
     const fleet = new Fleet();
-    fleet.operate({ kind: 'createNamespace', name: 'staging', who: 'ann', why: '' });
+    fleet.operate({ kind: 'createNamespace', name: 'staging', actor: 'ann', reason: '' });
     const staging = fleet.start('web', 'abcdef', { namespace: 'staging' });
     fleet.silence([...fleet.start('web', 'ab'), ...fleet.start('api', 'a'), ...staging]);
     const lists = ['web', 'api', `${rootOf('staging')}/web`].map((name) => fleet.list(name));
@@ -222,7 +222,7 @@ describe('instances that leave without a timeout', () => {
     const servers = fleet.start('web', 'abcdef');
     for (const server of servers.slice(0, 3)) fleet.write(server, { kind: 'closeSession' });
     for (const { session } of servers.slice(3))
-      fleet.operate({ kind: 'revokeSession', session, who: 'ann', why: '' });
+      fleet.operate({ kind: 'revokeSession', session, actor: 'ann', reason: '' });
     fleet.silence(servers);
     expect(fleet.list()).toBe('');
   });
@@ -301,7 +301,7 @@ describe('the protection threshold', () => {
     const fleet = new Fleet();
     fleet.configure({ minimumHealthy: 100 });
     const servers = [...fleet.start('web', 'ab'), ...fleet.start('web', 'c', { state: 'DOWN' })];
-    const override = { service: 'web', id: 'a', who: 'ann', reason: '', until: 0 };
+    const override = { service: 'web', id: 'a', actor: 'ann', reason: '', until: 0 };
     fleet.operate({ kind: 'setOverride', action: 'drain', ...override });
     fleet.silence(servers);
     expect(fleet.list()).toBe('b?');
@@ -406,7 +406,7 @@ describe('a suspect', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', 'abcd');
     fleet.silence(servers.slice(0, 3));
-    const author = { who: 'ann', why: 'rack 7 is off' };
+    const author = { actor: 'ann', reason: 'rack 7 is off' };
     fleet.operate({ kind: 'dropSuspects', service: 'web', ...author });
     fleet.kill(servers.slice(3));
     expect(fleet.list()).toBe('');

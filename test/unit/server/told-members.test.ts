@@ -26,7 +26,7 @@ test('a stranger is told nothing until he has a role', () => {
   const solo = Solo.led();
   const admin = solo.connect({ identities: ADMIN });
   const rule = (name: string, wanted: Rule): void => {
-    admin.write({ kind: 'setRule', name, rule: wanted, who: 'ann', why: '' });
+    admin.write({ kind: 'setRule', name, rule: wanted, actor: 'ann', reason: '' });
     solo.turn();
   };
   rule('cert:root', { kind: 'holder', roles: ['admin'] });

@@ -15,7 +15,7 @@ test('two that ask at once are answered one after the other, as their entries ar
   } as unknown as UpgradesPorts;
   const upgrades = new Upgrades(self, ports, { maxSupportedVersion: KNOWN_VERSION, statusMs: 1 });
   const answered: string[] = [];
-  const by = { who: '', why: '' };
+  const by = { actor: '', reason: '' };
   for (const who of ['first', 'second'])
     upgrades.take({ action: 'upgrade', isAuto: false, isDryRun: false, by }, ({ revision }) =>
       answered.push(`${who} ${revision}`),

@@ -94,7 +94,7 @@ describe('a start', () => {
     const reader = setting.reader('/a', 'children', 'snapshot');
     reader.flush();
     const pages = reader.client.deliveries as (Delivery & { type: 'snapshot' })[];
-    expect(pages.map(({ nodes, complete, marked }) => [nodes.length, complete, marked])).toEqual([
+    expect(pages.map(({ nodes, complete, resync }) => [nodes.length, complete, resync])).toEqual([
       [1_000, false, false],
       [1, true, false],
     ]);

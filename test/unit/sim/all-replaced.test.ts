@@ -30,7 +30,7 @@ async function remove(sim: SimMember, cluster: Cluster): Promise<void> {
   sim.excuses = () => true;
   for (let i = 0; i < 100 && sim.isUp; i++) {
     const leader = cluster.members.find(({ member }) => member?.core.raft.isReady);
-    leader?.changeMembers({ ...request, by: { who: 'ada', why: '' } }, () => undefined);
+    leader?.changeMembers({ ...request, by: { actor: 'ada', reason: '' } }, () => undefined);
     await cluster.world.run(200);
   }
   expect(sim.isUp).toBe(false);

@@ -39,7 +39,11 @@ test('H1: a newcomer that nobody reaches never votes, holds nobody up, and can b
   const cluster = await DamagedCluster.founded(21);
   const lost = { id: cluster.add('r4').id, name: 'r4', peerAddress: 'nowhere:1' };
   expect(
-    await answerOf(cluster, { action: 'join', member: lost, by: { who: 'member:r4', why: '' } }),
+    await answerOf(cluster, {
+      action: 'join',
+      member: lost,
+      by: { actor: 'member:r4', reason: '' },
+    }),
   ).toMatchObject({
     isSettled: false,
   });

@@ -32,9 +32,9 @@ test.each([21, 22, 23, 24])('with seed %i', async (seed) => {
   const view = caller.client.discover('web');
   const seen: string[] = [];
   const ours = cluster.history;
-  view.subscribe(({ state, history, instances }) => {
+  view.subscribe(({ state, clusterEpoch, instances }) => {
     const ids = instances.map(({ id }) => id);
-    seen.push(`${state} ${history === ours ? 'ours' : 'other'} ${ids}`);
+    seen.push(`${state} ${clusterEpoch === ours ? 'ours' : 'other'} ${ids}`);
   });
   const both = [stays, leaves].map(({ name, client }) =>
     client.register('web', { address: '10.0.0.1', port: name.length }, { id: name }),
@@ -57,5 +57,5 @@ test.each([21, 22, 23, 24])('with seed %i', async (seed) => {
     seen.filter((each) => /^(LIVE|CONFIRMED_EMPTY) other/.test(each) && each.includes('leaves')),
   ).toEqual([]);
   expect(cluster.history).not.toBe(ours);
-  expect(caller.client.describe().history).toBe(cluster.history);
+  expect(caller.client.describe().clusterEpoch).toBe(cluster.history);
 });

@@ -46,7 +46,7 @@ describe('a permission', () => {
     expect(driver.tree.digest() !== before).toBe(isAllowed);
   });
 
-  const override = { kind: 'setOverride', service: 'web', id: 'x', who: '', reason: '' } as const;
+  const override = { kind: 'setOverride', service: 'web', id: 'x', actor: '', reason: '' } as const;
   it.each([
     ['deregister', DELETE],
     ['drain', WRITE],
@@ -253,8 +253,8 @@ describe('the roll under access lists', () => {
       expect(driver.answer(body, others)).toBe('DENIED');
     }
     expect(driver.answer(deregister)).toBe('DENIED');
-    expect(driver.answer({ ...deregister, who: 'bob' })).toBe('DENIED');
-    expect(driver.answer({ ...deregister, who: 'ann' }, { identities: [ANN] })).toBe('deleted');
+    expect(driver.answer({ ...deregister, actor: 'bob' })).toBe('DENIED');
+    expect(driver.answer({ ...deregister, actor: 'ann' }, { identities: [ANN] })).toBe('deleted');
     expect(driver.answer(register('web', 'b'), { ...others, identities: [ANN] })).toBe(
       'registered',
     );

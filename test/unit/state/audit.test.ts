@@ -19,11 +19,11 @@ class Log {
     this.#revision = rows.at(-1)?.revision ?? 0;
   }
 
-  act(who: string, action: AuditAction = 'drain', times = 1, root = ROOT): void {
+  act(actor: string, action: AuditAction = 'drain', times = 1, root = ROOT): void {
     for (let i = 0; i < times; i++) {
       const revision = asRevision(++this.#revision);
       const subject = fullName(root, `${revision}`);
-      this.log.add({ revision, time: revision, action, subject, who, why: '' });
+      this.log.add({ revision, time: revision, action, subject, actor, reason: '' });
     }
   }
 
@@ -33,7 +33,7 @@ class Log {
 
   countOf(who: string, ...actions: readonly AuditAction[]): number {
     const { entries } = this.log.page({ before: asRevision(0), limit: AUDIT_ENTRIES_MAX });
-    return entries.filter((entry) => entry.who === who && actions.includes(entry.action)).length;
+    return entries.filter((entry) => entry.actor === who && actions.includes(entry.action)).length;
   }
 }
 

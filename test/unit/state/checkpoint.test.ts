@@ -333,7 +333,7 @@ describe('the digest', () => {
 
 it('rules of access come back as they were', () => {
   const driver = new Driver();
-  const by = { who: 'ann', why: '' };
+  const by = { actor: 'ann', reason: '' };
   const role = { kind: 'role', grants: ['read web-*'] } as const;
   driver.ask({ kind: 'setRule', name: 'dev', rule: role, ...by });
   driver.ask({
@@ -348,26 +348,29 @@ it('rules of access come back as they were', () => {
   expect(rights.rules()).toEqual(driver.tree.rights.rules());
   expect(rights.judge(['cert:ann'], 'read', '/services/web-1')).toEqual({
     isAllowed: true,
-    why: 'cert:ann has role dev, which may read web-*',
+    reason: 'cert:ann has role dev, which may read web-*',
   });
 });
 
 it('an act comes back whose operator has long names, his own and the one that he has proven', () => {
   const driver = new Driver();
-  const who = 'a'.repeat(TEXT_BYTES_MAX);
+  const actor = 'a'.repeat(TEXT_BYTES_MAX);
   const proven = `cert:${'b'.repeat(TEXT_BYTES_MAX - 'cert:'.length)}`;
   const rule = { kind: 'holder', roles: ['caller'] } as const;
-  driver.ask({ kind: 'setRule', name: 'cert:ann', rule, who, why: '' }, { identities: [proven] });
+  driver.ask(
+    { kind: 'setRule', name: 'cert:ann', rule, actor, reason: '' },
+    { identities: [proven] },
+  );
   const store = new Store();
   store.write(driver.tree.takeDirty());
   const loaded = store.load(driver.tree.revision);
   const { entries } = loaded.audit({ before: asRevision(0), limit: 1 });
-  expect(entries).toMatchObject([{ action: 'access', who: `${who} as ${proven}` }]);
+  expect(entries).toMatchObject([{ action: 'access', actor: `${actor} as ${proven}` }]);
 });
 
 it('namespaces come back with their nodes, sessions, quotas and rules', () => {
   const driver = new Driver();
-  const by = { who: 'ann', why: '' };
+  const by = { actor: 'ann', reason: '' };
   const staging = { namespace: 'staging' };
   driver.ask({ kind: 'createNamespace', name: 'staging', ...by });
   driver.ask(openBody({ secret: 5 }), staging);
@@ -375,7 +378,7 @@ it('namespaces come back with their nodes, sessions, quotas and rules', () => {
   driver.ask(register('web', 'a'), session);
   driver.ask(setQuota('/', { nodes: 9 }), staging);
   const override = { kind: 'setOverride', service: 'web', id: 'a', reason: '', until: 0 } as const;
-  driver.ask({ ...override, who: 'ann', action: 'drain' }, staging);
+  driver.ask({ ...override, actor: 'ann', action: 'drain' }, staging);
   const rule = { kind: 'holder', roles: ['caller'] } as const;
   driver.ask({ kind: 'setRule', name: 'cert:ann', rule, ...by }, staging);
   const store = new Store();

@@ -179,7 +179,7 @@ describe('a change or end of a claim', () => {
   });
 
   it('of an instance that is not there finds none', () => {
-    const target = { service: 'web', id: 'x', incarnation: asRevision(1), who: '', why: '' };
+    const target = { service: 'web', id: 'x', incarnation: asRevision(1), actor: '', reason: '' };
     const driver = new Driver();
     const data = bytes('');
     expect(driver.answer({ kind: 'updateInstance', ...target, data })).toBe('NO_NODE');
@@ -196,7 +196,7 @@ describe('a change or end of a claim', () => {
     ] as const) {
       const { driver, stat } = withHolder();
       const { incarnation } = stat;
-      const body = { kind: 'deregister', ...A, incarnation, who } as const;
+      const body = { kind: 'deregister', ...A, incarnation, actor: who } as const;
       const { events } = driver.apply(body, { session, epoch: session === 0 ? 0 : 1 });
       expect(events.map((e) => [e.type, e.cause])).toEqual([['deleted', cause]]);
     }
@@ -219,7 +219,7 @@ describe('an operator’s override', () => {
     service: 'web',
     id: 'a',
     action,
-    who: 'ann',
+    actor: 'ann',
     reason: 'disk',
     until: 0,
     ...options,
@@ -240,7 +240,7 @@ describe('an operator’s override', () => {
     driver.ask(override('drain'));
     driver.ask(remove(PATH));
     const { events } = driver.apply(register('web', 'a'), { session: holder, epoch: 1 });
-    expect(events[0]!.override).toMatchObject({ action: 'drain', who: 'ann' });
+    expect(events[0]!.override).toMatchObject({ action: 'drain', actor: 'ann' });
     expect(driver.tree.get(PATH)!.override).toMatchObject({ action: 'drain' });
   });
 

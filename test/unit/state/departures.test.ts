@@ -48,7 +48,7 @@ describe('a departure', () => {
   } as const;
   type Row = [string, readonly CommandBody[], Partial<Departure>, boolean?];
   const rows: Row[] = [
-    ['deleted by a client', [remove(PATH)], { reason: 'deregistered', who: '' }],
+    ['deleted by a client', [remove(PATH)], { reason: 'deregistered', actor: '' }],
     [
       'deleted with its service',
       [{ kind: 'deleteTree', path: '/services/web' }],
@@ -60,24 +60,24 @@ describe('a departure', () => {
       { reason: 'deregistered' },
     ],
     ['deregistered by its own session', [deregister], { reason: 'closed' }, true],
-    ['deregistered by nobody in particular', [deregister], { reason: 'deregistered', who: '' }],
+    ['deregistered by nobody in particular', [deregister], { reason: 'deregistered', actor: '' }],
     [
       'deregistered by an operator',
-      [{ ...deregister, who: 'ann', why: 'old' }],
-      { reason: 'deregistered', who: 'ann', why: 'old' },
+      [{ ...deregister, actor: 'ann', reason: 'old' }],
+      { reason: 'deregistered', actor: 'ann', actorReason: 'old' },
     ],
     [
       'taken off by an operator',
-      [{ ...override, action: 'deregister', who: 'ann' }],
-      { reason: 'deregistered', who: 'ann', why: 'disk' },
+      [{ ...override, action: 'deregister', actor: 'ann' }],
+      { reason: 'deregistered', actor: 'ann', actorReason: 'disk' },
     ],
     ['its session closed', [{ kind: 'closeSession' }], { reason: 'closed' }, true],
     ['its session expired', [{ ...end, cause: 'expiry' }], { reason: 'expired' }],
     ['its connection was lost', [detach, { ...end, cause: 'grace' }], { reason: 'disconnected' }],
     [
       'its session revoked',
-      [{ kind: 'revokeSession', session: sid(1), who: 'ann', why: 'rogue' }],
-      { reason: 'revoked', who: 'ann', why: 'rogue' },
+      [{ kind: 'revokeSession', session: sid(1), actor: 'ann', reason: 'rogue' }],
+      { reason: 'revoked', actor: 'ann', actorReason: 'rogue' },
     ],
   ];
   it.each(rows)('when %s', (_, bodies, expected, isOwn) => {
@@ -99,8 +99,8 @@ describe('a departure', () => {
         timeoutMs: 9000,
         graceMs: 1000,
         member: MEMBER,
-        who: '',
-        why: '',
+        actor: '',
+        actorReason: '',
         ...expected,
       },
     ]);
@@ -111,7 +111,13 @@ describe('a departure', () => {
     const asking = { session: other, epoch: 1 };
     driver.ask(register('web', 'a', { address: '::1', port: 82, takeover: true }), asking);
     expect(driver.tree.departures('web')).toMatchObject([
-      { reason: 'replaced', who: '[::1]:82', port: 81, session: 1, incarnation: stat.incarnation },
+      {
+        reason: 'replaced',
+        actor: '[::1]:82',
+        port: 81,
+        session: 1,
+        incarnation: stat.incarnation,
+      },
     ]);
     driver.ask(register('web', 'a', { port: 82 }), asking);
     expect(driver.tree.departures('web')).toHaveLength(1);

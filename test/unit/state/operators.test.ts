@@ -21,7 +21,7 @@ const newest = { before: rev(0), limit: 100 };
 const acts = (driver: Driver) =>
   driver.tree
     .audit(newest)
-    .entries.map(({ action, subject, who, why }) => [action, subject, who, why]);
+    .entries.map(({ action, subject, actor, reason }) => [action, subject, actor, reason]);
 
 describe('revoking a session', () => {
   it('ends it with its nodes at one revision, and says who did it', () => {
@@ -30,7 +30,7 @@ describe('revoking a session', () => {
     const own = { session, epoch: 1 };
     driver.ask(create('/e', { nodeKind: 'ephemeral' }), own);
     driver.ask(register('web', 'a'), own);
-    const body = { kind: 'revokeSession', session, who: 'ann', why: 'rogue' } as const;
+    const body = { kind: 'revokeSession', session, actor: 'ann', reason: 'rogue' } as const;
     const { applied, events, session: change } = driver.apply(body);
     expect(applied!.outcome).toEqual({ type: 'removed', nodes: 2 });
     expect(events.map(({ type, path, cause }) => [type, path, cause])).toEqual([
@@ -44,7 +44,7 @@ describe('revoking a session', () => {
 
   it('that does not exist is refused and not remembered', () => {
     const driver = new Driver();
-    const body = { kind: 'revokeSession', session: sid(7), who: 'ann', why: '' } as const;
+    const body = { kind: 'revokeSession', session: sid(7), actor: 'ann', reason: '' } as const;
     expect(driver.answer(body)).toBe('SESSION_EXPIRED');
     expect(acts(driver)).toEqual([]);
   });
@@ -52,7 +52,7 @@ describe('revoking a session', () => {
   it('may be asked by that session itself', () => {
     const driver = new Driver();
     const session = driver.open();
-    const body = { kind: 'revokeSession', session, who: 'ann', why: '' } as const;
+    const body = { kind: 'revokeSession', session, actor: 'ann', reason: '' } as const;
     expect(driver.answer(body, { session, epoch: 1, seq: 1 })).toBe('removed');
     expect(driver.tree.sessionCount).toBe(0);
   });
@@ -65,8 +65,8 @@ describe('the settings of a service', () => {
     service: 'web',
     data,
     version,
-    who: 'ann',
-    why: 'launch',
+    actor: 'ann',
+    reason: 'launch',
   });
 
   it('make the service when there is none', () => {
@@ -129,7 +129,7 @@ describe('an override that ends by itself', () => {
     service: 'web',
     id: 'a',
     action: 'drain',
-    who: 'ann',
+    actor: 'ann',
     reason: 'disk',
     until: 5000,
     ...options,
@@ -174,7 +174,7 @@ describe('an override that ends by itself', () => {
       code: 'DENIED',
       detail: mentioning('/services/web/a', 'ann', 'disk', '60'),
     });
-    driver.ask(override({ action: 'deregister', until: 0, who: '', reason: '' }));
+    driver.ask(override({ action: 'deregister', until: 0, actor: '', reason: '' }));
     expect((answer() as { detail?: string }).detail).toMatchInlineSnapshot(
       `"/services/web/a was deregistered by an operator, until that is lifted"`,
     );
@@ -205,11 +205,11 @@ describe('the audit', () => {
     const driver = new Driver();
     const session = driver.open();
     driver.ask(register('web', 'a'), { session, epoch: 1 });
-    const target = { service: 'web', id: 'a', who: 'ann', reason: 'r', until: 0 };
+    const target = { service: 'web', id: 'a', actor: 'ann', reason: 'r', until: 0 };
     driver.ask({ kind: 'setOverride', ...target, action: 'drain' });
     driver.ask({ kind: 'setOverride', ...target, action: 'lift' });
     driver.ask({ kind: 'setOverride', ...target, action: 'lift' });
-    driver.ask({ kind: 'deregister', ...A, incarnation: rev(0), who: 'bob', why: 'w' });
+    driver.ask({ kind: 'deregister', ...A, incarnation: rev(0), actor: 'bob', reason: 'w' });
     driver.ask({ kind: 'setOverride', ...target, action: 'deregister' });
     expect(acts(driver)).toEqual([
       ['deregister', 'web/a', 'ann', 'r'],
@@ -234,7 +234,7 @@ describe('the audit', () => {
         service: 's',
         id: `${i >> 1}`,
         action,
-        who: '',
+        actor: '',
         reason: '',
         until: 0,
       });

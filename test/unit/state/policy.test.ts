@@ -20,7 +20,7 @@ import {
 import { BY, enforced, Guarded, holder, ROOT_USER, setRule } from '../../support/state/guarded.js';
 
 const drain = { kind: 'setOverride', service: 'web', id: 'a', action: 'drain' } as const;
-const override = { ...drain, who: 'ann', reason: '', until: 0 };
+const override = { ...drain, actor: 'ann', reason: '', until: 0 };
 const settings = {
   kind: 'setSettings',
   service: 'web',
@@ -128,10 +128,10 @@ describe('somebody has the roles', () => {
 
 it('the audit names everybody by what he has shown, and without that by his address', () => {
   const driver = enforced({ 'ip:10.0.0.0/8': holder('operator'), 'cert:me': holder('operator') });
-  const forged = { ...override, who: 'ann as cert:root' };
+  const forged = { ...override, actor: 'ann as cert:root' };
   for (const identity of ['ip:10.0.0.9', 'cert:me']) driver.as(identity, forged);
   const { entries } = driver.tree.audit({ before: 0 as never, limit: 2 });
-  expect(entries.map(({ who }) => who)).toEqual([
+  expect(entries.map(({ actor }) => actor)).toEqual([
     'ann as cert:root as cert:me',
     'ann as cert:root as ip:10.0.0.9',
   ]);
@@ -142,7 +142,7 @@ it('the audit names nobody by what stands in the name that a CA or an issuer gav
   const driver = enforced({ [name]: holder('operator') });
   driver.as(name, override);
   const { entries } = driver.tree.audit({ before: 0 as never, limit: 1 });
-  expect(entries.map(({ who }) => who)).toEqual(['ann as x509:CN=web_as_cert:root']);
+  expect(entries.map(({ actor }) => actor)).toEqual(['ann as x509:CN=web_as_cert:root']);
 });
 
 it('whoever shows a JWT has roles while its issuer is trusted', () => {
@@ -232,7 +232,7 @@ describe('whoever may register', () => {
     ['leaves an empty one there', create('/services/web-b/static/below')],
     ['makes anything elsewhere', create('/elsewhere')],
     ['leaves an instance', register('web-b', 'left', { isStatic: true })],
-    ['removes a static instance', { kind: 'deregister', ...STATIC, who: '', why: '' }],
+    ['removes a static instance', { kind: 'deregister', ...STATIC, actor: '', reason: '' }],
     ['changes a static instance', { kind: 'updateInstance', ...STATIC, data: bytes('{}') }],
     ['takes a static instance over', register('web-b', 'static', takenOver)],
     ['takes one over from its own place', register('web-b', 'static')],
@@ -308,7 +308,7 @@ it('the audit says who has proven to be whom', () => {
   const driver = enforced();
   driver.as(ROOT_USER, override);
   const { entries } = driver.tree.audit({ before: 0 as never, limit: 1 });
-  expect(entries[0]).toMatchObject({ action: 'drain', who: `ann as ${ROOT_USER}` });
+  expect(entries[0]).toMatchObject({ action: 'drain', actor: `ann as ${ROOT_USER}` });
 });
 
 describe('nobody can lock everybody out', () => {

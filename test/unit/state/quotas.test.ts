@@ -134,7 +134,7 @@ describe('a quota', () => {
     expect(driver.tree.quotas()).toEqual([]);
     expect(driver.answer(create('/q/c'))).toBe('created');
     const { entries } = driver.tree.audit({ before: 0 as never, limit: 10 });
-    expect(entries.map(({ action, subject, who }) => [action, subject, who])).toEqual([
+    expect(entries.map(({ action, subject, actor }) => [action, subject, actor])).toEqual([
       ['quota', '/q', 'ann'],
       ['quota', '/q', 'ann'],
     ]);
@@ -190,7 +190,7 @@ describe('a quota', () => {
 });
 
 const drain = (id: string): CommandBody => {
-  const nobody = { who: '', reason: '', until: 0 };
+  const nobody = { actor: '', reason: '', until: 0 };
   return { kind: 'setOverride', service: 'web', id, action: 'drain', ...nobody };
 };
 
@@ -201,7 +201,7 @@ it.each([
   const driver = new Driver();
   driver.isChecking = false;
   const add = (namespace: string, count: number) => {
-    driver.ask({ kind: 'createNamespace', name: namespace, who: '', why: '' });
+    driver.ask({ kind: 'createNamespace', name: namespace, actor: '', reason: '' });
     const answers = Array.from({ length: count }, (_, i) => driver.answer(ask(i), { namespace }));
     return answers.filter((answer) => answer === 'done').length;
   };

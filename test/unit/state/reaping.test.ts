@@ -48,7 +48,7 @@ describe('what may go by itself', () => {
     driver.ask(set('/work', 'data'));
     driver.ask(register('web', 'a', { isStatic: true }));
     driver.ask(remove('/services/web/a'));
-    const settings = { kind: 'setSettings', version: -1, who: '', why: '' } as const;
+    const settings = { kind: 'setSettings', version: -1, actor: '', reason: '' } as const;
     driver.ask({ ...settings, service: 'web', data: bytes('{"policy":"p2c"}') });
     driver.ask({ ...settings, service: 'never-used', data: bytes('{"policy":"p2c"}') });
     expect(reapable(driver)).toEqual(['/work']);

@@ -38,7 +38,7 @@ describe('a change of rules', () => {
     expect(hasLost()).toBe(false);
     expect(driver.tree.session(session)).toBeDefined();
     const [left] = driver.tree.departures('web');
-    expect(left).toMatchObject({ reason: 'revoked', why: mentioning('cert:web') });
+    expect(left).toMatchObject({ reason: 'revoked', actorReason: mentioning('cert:web') });
   });
 
   it('ends the session of somebody without any role', () => {

@@ -136,13 +136,13 @@ const catalogCommand: fc.Arbitrary<CommandBody> = fc.oneof(
   fc
     .tuple(fc.constantFrom('i', 'j'), fc.oneof(fc.constant(asRevision(0)), smallRevision))
     .chain(([id, incarnation]) =>
-      fc.constantFrom('', 'ann').map((who) => ({
+      fc.constantFrom('', 'ann').map((actor) => ({
         kind: 'deregister' as const,
         service: 't',
         id,
         incarnation,
-        who,
-        why: '',
+        actor,
+        reason: '',
       })),
     ),
 );
@@ -175,15 +175,15 @@ const operatorCommand: fc.Arbitrary<CommandBody> = fc.oneof(
   fc.record({
     kind: fc.constant('dropSuspects' as const),
     service: fc.constantFrom('s', 't'),
-    who: fc.constant('ann'),
-    why: fc.constant(''),
+    actor: fc.constant('ann'),
+    reason: fc.constant(''),
   }),
   fc.record({
     kind: fc.constant('setOverride' as const),
     service: fc.constant('t'),
     id: fc.constantFrom('i', 'j'),
     action: fc.constantFrom('drain', 'deregister', 'lift', 'lift' as const),
-    who: fc.constant('w'),
+    actor: fc.constant('w'),
     reason: fc.constant('r'),
     until: fc.constant(0),
   }),
@@ -196,23 +196,23 @@ const operatorCommand: fc.Arbitrary<CommandBody> = fc.oneof(
   fc.record({
     kind: fc.constant('revokeSession' as const),
     session: session.map(asSessionId),
-    who: fc.constant('ann'),
-    why: fc.constant(''),
+    actor: fc.constant('ann'),
+    reason: fc.constant(''),
   }),
   fc.record({
     kind: fc.constant('setSettings' as const),
     service: fc.constantFrom('s', 't'),
     data: fc.constantFrom('', '{"policy":"p2c"}', '{"fields":{"suspectTimeoutMs":"0"}}').map(bytes),
     version,
-    who: fc.constant('ann'),
-    why: fc.constant(''),
+    actor: fc.constant('ann'),
+    reason: fc.constant(''),
   }),
   fc.record({
     kind: fc.constant('setQuota' as const),
     path: fc.oneof(path, fc.constant('/')),
     limits: fc.record({ nodes: fc.nat(5), bytes: fc.constantFrom(0, 0, 20, 400) }),
-    who: fc.constant('ann'),
-    why: fc.constant(''),
+    actor: fc.constant('ann'),
+    reason: fc.constant(''),
   }),
 );
 
@@ -243,8 +243,8 @@ const command: fc.Arbitrary<CommandBody> = fc.oneof(
       kind: fc.constant('upgrade' as const),
       version: fc.integer({ min: 7, max: 8 }),
       isAuto: fc.boolean(),
-      who: fc.constantFrom('ann', 'bob'),
-      why: fc.constant(''),
+      actor: fc.constantFrom('ann', 'bob'),
+      reason: fc.constant(''),
     }),
   },
   {

@@ -246,7 +246,7 @@ describe('a registration under the id of a listed suspect', () => {
 
 describe.each(['listed', 'unlisted'] as const)('a suspect that is %s', (listing) => {
   const data = encodeInstance(spec({ service: 'web', id: 'b', address: '10.0.0.1', port: 1 }));
-  const override = { kind: 'setOverride', service: 'web', id: 'a', who: 'ann' } as const;
+  const override = { kind: 'setOverride', service: 'web', id: 'a', actor: 'ann' } as const;
 
   it.each<[string, CommandBody]>([
     ['its id registers elsewhere', register('web', 'a', { port: 2, isStatic: true })],

@@ -43,9 +43,9 @@ function recordsOf({ tree }: Driver) {
   const audit = tree.audit({ before: asRevision(0), limit: 1000 }).entries.reverse();
   const overrides = tree.overridesPage({ service: '', after: '', limit: 1000 }).overrides;
   return {
-    departures: left.map(({ service, id, reason, who, address, port, session, revision }) => {
+    departures: left.map(({ service, id, reason, actor, address, port, session, revision }) => {
       const place = address === '' ? '' : `${address}:${port}`;
-      return { service, id, reason, who, address: place, session, revision };
+      return { service, id, reason, who: actor, address: place, session, revision };
     }),
     audit: audit.map(({ revision, action, subject }) => [revision, action, subject]),
     overrides: overrides.map(({ id, override }) => [id, override.action, override.revision]),

@@ -158,7 +158,7 @@ export class Twin {
         if (service !== undefined && !this.#may(service, 8)) return 'DENIED';
         if (suspects.length > 0) this.#act('deregister', body.service);
         for (const path of suspects)
-          if (this.#isKept(path)) this.#remove(path, 'deregistered', body.who);
+          if (this.#isKept(path)) this.#remove(path, 'deregistered', body.actor);
           else this.#endSuspect(path);
         return 'removed';
       }
@@ -169,13 +169,13 @@ export class Twin {
         if (node === undefined) return 'NO_NODE';
         if (body.incarnation !== 0 && body.incarnation !== node.incarnation) return 'REPLACED';
         const isOwn = node.owner !== 0 && node.owner === session;
-        const isFree = node.owner === 0 || session === 0 || body.who !== '';
+        const isFree = node.owner === 0 || session === 0 || body.actor !== '';
         const parent = this.nodes.get(`/services/${body.service}`)!;
         if (!isOwn && !(isFree && this.#may(parent, 8))) return 'DENIED';
         const path = `/services/${body.service}/${body.id}`;
         if (this.childrenOf(path).length > 0) return 'NOT_EMPTY';
-        if (body.who !== '') this.#act('deregister', `${body.service}/${body.id}`);
-        this.#remove(path, isOwn && body.who === '' ? 'closed' : 'deregistered', body.who);
+        if (body.actor !== '') this.#act('deregister', `${body.service}/${body.id}`);
+        this.#remove(path, isOwn && body.actor === '' ? 'closed' : 'deregistered', body.actor);
         return 'deleted';
       }
       case 'deleteTree': {
@@ -223,23 +223,23 @@ export class Twin {
       case 'revokeSession':
         if (!this.sessions.has(body.session)) return 'SESSION_EXPIRED';
         this.#act('revoke', `${body.session}`);
-        this.#end(body.session, 'revoked', body.who);
+        this.#end(body.session, 'revoked', body.actor);
         return 'removed';
       case 'setOverride': {
         const key = `${body.service}/${body.id}`;
-        const { action, who, until } = body;
+        const { action, actor, until } = body;
         const above = this.nodes.get(`/services/${body.service}`);
         const needed = action === 'deregister' ? 8 : 2;
         if (above !== undefined && !this.#may(above, needed)) return 'DENIED';
         if (action === 'lift' && !this.overrides.delete(key)) return 'done';
         if (action !== 'lift')
-          this.overrides.set(key, { action, who, until, revision: this.#revision });
+          this.overrides.set(key, { action, who: actor, until, revision: this.#revision });
         this.#act(action === 'lift' ? 'undrain' : action, key);
         const path = `/services/${key}`;
         if (action === 'deregister') this.suspects.delete(path);
         const isTakenOff = action === 'deregister' && this.nodes.has(path);
         if (isTakenOff && this.childrenOf(path).length === 0)
-          this.#remove(path, 'deregistered', who);
+          this.#remove(path, 'deregistered', actor);
         return 'done';
       }
       case 'expireOverride': {

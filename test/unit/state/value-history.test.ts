@@ -73,9 +73,30 @@ describe('a value that is overwritten', () => {
     const { time: wroteAt } = people;
     people.wait();
     people.set('/limit', 'two', BOB);
-    const end = { revision: 2, time: people.time, who: 'token:bob', why: '', isDeleted: false };
-    const one = { revision: 1, time: wroteAt, version: 0, who: 'token:ann', why: '', acl: [], end };
-    const two = { revision: 2, time: people.time, version: 1, who: 'token:bob', why: '', acl: [] };
+    const end = {
+      revision: 2,
+      time: people.time,
+      actor: 'token:bob',
+      reason: '',
+      isDeleted: false,
+    };
+    const one = {
+      revision: 1,
+      time: wroteAt,
+      version: 0,
+      actor: 'token:ann',
+      reason: '',
+      acl: [],
+      end,
+    };
+    const two = {
+      revision: 2,
+      time: people.time,
+      version: 1,
+      actor: 'token:bob',
+      reason: '',
+      acl: [],
+    };
     expect(people.tree.valuesAt('/limit', ANN)).toEqual([
       { ...two, data: bytes('two'), end: undefined },
       { ...one, data: bytes('one') },
@@ -148,7 +169,7 @@ describe('a value whose node goes', () => {
     people.wait();
     people.ask(remove('/limit'), BOB);
     expect(people.past('/limit')).toMatchObject([
-      { who: 'token:ann', end: { who: 'token:bob', isDeleted: true } },
+      { actor: 'token:ann', end: { actor: 'token:bob', isDeleted: true } },
     ]);
     people.make('/limit', 'two');
     people.ask(remove('/limit'), BOB);
@@ -189,7 +210,7 @@ describe('a value whose node goes', () => {
 
   it('goes with its namespace: the next of that name begins with nothing', () => {
     const people = new People();
-    const by = { name: 'staging', who: '', why: '' };
+    const by = { name: 'staging', actor: '', reason: '' };
     const there = { ...ANN, namespace: 'staging' };
     people.ask({ kind: 'createNamespace', ...by });
     people.make('/limit', 'one', there);
@@ -220,8 +241,8 @@ it('neither names the digest of a password nor takes a long name', () => {
   people.make('/limit', 'one', { identities: ['ip:10.0.0.1', 'digest:ann:c2VjcmV0'] });
   people.set('/limit', 'two', { identities: [`cert:${'x'.repeat(1_000)}`] });
   const [value] = people.past('/limit');
-  expect(value?.who).toBe('digest:ann');
-  expect(value?.end?.who).toHaveLength(AUTHOR_CHARACTERS_MAX);
+  expect(value?.actor).toBe('digest:ann');
+  expect(value?.end?.actor).toHaveLength(AUTHOR_CHARACTERS_MAX);
 });
 
 describe('when all that fits is taken', () => {
@@ -274,18 +295,18 @@ describe('when all that fits is taken', () => {
 });
 
 describe('the reasons that people give', () => {
-  const by = { who: 'ann@ops1', why: 'more room' };
+  const by = { actor: 'ann@ops1', reason: 'more room' };
 
   it('stand beside what they wrote, and beside what they ended', () => {
     const people = new People();
     people.make('/limit', 'one');
     people.wait();
     people.ask({ kind: 'transact', guards: [], operations: [set('/limit', 'two')], by }, ANN);
-    people.ask({ kind: 'deleteTree', path: '/limit', by: { who: '', why: 'not used' } }, BOB);
-    const signed = { who: 'ann@ops1 as token:ann', why: 'more room' };
+    people.ask({ kind: 'deleteTree', path: '/limit', by: { actor: '', reason: 'not used' } }, BOB);
+    const signed = { actor: 'ann@ops1 as token:ann', reason: 'more room' };
     expect(people.past('/limit')).toMatchObject([
-      { ...signed, end: { who: 'token:bob', why: 'not used', isDeleted: true } },
-      { who: 'token:ann', why: '', end: signed },
+      { ...signed, end: { actor: 'token:bob', reason: 'not used', isDeleted: true } },
+      { actor: 'token:ann', reason: '', end: signed },
     ]);
   });
 });
@@ -320,8 +341,8 @@ describe('what is to be forgotten', () => {
       kind: 'forget',
       path: '/key',
       value: asRevision(value),
-      who: 'ann',
-      why: 'leaked',
+      actor: 'ann',
+      reason: 'leaked',
     }) as const;
 
   function withSecrets(): People {
@@ -341,7 +362,7 @@ describe('what is to be forgotten', () => {
     expect(people.tree.get('/key')?.data).toEqual(bytes('three'));
     expect(people.answer(forget(), ANN)).toBe('NO_NODE');
     const { entries } = people.tree.audit({ before: asRevision(0), limit: 9 });
-    const act = { action: 'forget', subject: '/key', who: 'ann', why: 'leaked' };
+    const act = { action: 'forget', subject: '/key', actor: 'ann', reason: 'leaked' };
     expect(entries).toMatchObject([act, act]);
     expect(reloaded(people.tree).valuesAt('/key', ANN)).toHaveLength(1);
   });

@@ -33,8 +33,8 @@ test.each([
   const who = { name: 'r4', memberId: 'r4', peerAddress: 'r4:8656', clusterId: CLUSTER };
   const terms = { from: '::ffff:10.0.0.2:4000', proof, history: firstHistory(CLUSTER), handler };
   answerJoin({ ...who, generation: 1, mark: '' }, terms, () => {});
-  expect(asked).toMatchObject([{ action: 'join', by: { who: signed } }]);
-  expect((asked[0] as { by?: { why: string } }).by?.why).toMatchSnapshot();
+  expect(asked).toMatchObject([{ action: 'join', by: { actor: signed } }]);
+  expect((asked[0] as { by?: { reason: string } }).by?.reason).toMatchSnapshot();
 });
 
 test.each([

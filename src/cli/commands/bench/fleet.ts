@@ -189,7 +189,7 @@ export class Fleet {
     const { service, id } = doomed.registration;
     const signal = AbortSignal.any([this.over, AbortSignal.timeout(CRASH_MS_MAX)]);
     try {
-      for await (const event of this.#client.roll(service, { signal })) {
+      for await (const event of this.#client.watchInstances(service, { signal })) {
         if (isGone(event, id)) return;
         if (isThere(event, id)) relay.cut();
       }

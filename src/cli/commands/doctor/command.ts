@@ -80,7 +80,7 @@ async function readFacts(client: Client): Promise<ClusterFacts> {
 async function examine(client: Client, row: MemberView): Promise<MemberFacts> {
   const { diagnosis } = client.admin;
   try {
-    const ask = askMember(row.member, (to) => diagnosis.examine(to), EXAMINATION_TIMEOUT_MS);
+    const ask = askMember(row.member, (to) => diagnosis.diagnose(to), EXAMINATION_TIMEOUT_MS);
     return { ...row, examination: await ask, unexamined: '' };
   } catch (error) {
     const unexamined = isRollcallError(error) ? error.message : String(error);

@@ -45,7 +45,7 @@ const WAS_EXAMINED: Readonly<Record<Check, (row: MemberFacts) => boolean>> = {
   members: () => true,
   services: () => true,
   // A way to one that answers nobody is no finding, and is not well either.
-  ports: ({ examination }) => examination?.ways.every(({ problem }) => problem === '') === true,
+  ports: ({ examination }) => examination?.peerProbes.every(({ error }) => error === '') === true,
   disk: ({ examination }) => examination !== undefined,
   files: ({ examination }) => examination !== undefined,
   memory: ({ examination }) => examination !== undefined,
@@ -164,11 +164,11 @@ function lookAtPorts({ members }: ClusterFacts): Finding[] {
     members.filter((row) => !isAbsent(row)).map(({ member }) => member.name),
   );
   return members.flatMap(({ member, examination }) =>
-    (examination?.ways ?? [])
-      .filter((way) => way.problem !== '' && answering.has(way.member))
+    (examination?.peerProbes ?? [])
+      .filter((way) => way.error !== '' && answering.has(way.member))
       .map((way): Finding => {
         const isPeer = way.port === 'peer';
-        const what = `it does not reach the ${way.port} port of ${way.member} at ${way.address}: ${way.problem}`;
+        const what = `it does not reach the ${way.port} port of ${way.member} at ${way.address}: ${way.error}`;
         const whose = isPeer
           ? 'every member must reach it'
           : 'so clients on its machine do not either';
@@ -341,8 +341,8 @@ function findOfMachine({ member, examination, unexamined }: MemberFacts): Findin
 }
 
 function lookAtDisk({ disk }: MemberDiagnostics): Plain[] {
-  const { writesMs, problem, freeBytes, totalBytes = 0 } = disk;
-  const slow = speedProblem(writesMs, problem);
+  const { writesMs, error, freeBytes, totalBytes = 0 } = disk;
+  const slow = speedProblem(writesMs, error);
   if (freeBytes === undefined) return slow;
   const isFull = freeBytes < DISK_FREE_BYTES_LOW;
   if (!isFull && freeBytes * 100 >= totalBytes * DISK_LOW_PERCENT) return slow;

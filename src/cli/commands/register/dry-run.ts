@@ -149,7 +149,7 @@ export function describeAnswer(
 ): string {
   const text = takesOver ? describeTaking(spec, holder) : 'it would be registered';
   if (override === undefined) return text;
-  const by = override.who === '' ? '' : ` by ${override.who}`;
+  const by = override.actor === '' ? '' : ` by ${override.actor}`;
   const why = override.reason === '' ? '' : ` (${override.reason})`;
   return `${text}; it would show DRAINING: drained${by}${why}`;
 }

@@ -62,14 +62,14 @@ function columns(now: number): readonly Column<NodeVersion>[] {
     { title: 'REVISION', value: ({ revision }) => String(revision), align: 'right' },
     { title: 'SINCE', value: ({ time }) => describeTime(time, now) },
     { title: 'UNTIL', value: ({ end }) => describeEnd(end, now) },
-    { title: 'WHO', value: ({ who }) => who },
+    { title: 'WHO', value: ({ actor }) => actor },
     { title: 'WHY', value: ({ reason }) => reason, isText: true },
     { title: 'VALUE', value: describePayload, isText: true },
   ];
 }
 
 const WIDE: readonly Column<NodeVersion>[] = [
-  { title: 'ENDED BY', value: ({ end }) => end?.who ?? '' },
+  { title: 'ENDED BY', value: ({ end }) => end?.actor ?? '' },
   { title: 'ENDED WHY', value: ({ end }) => end?.reason ?? '' },
 ];
 
@@ -97,7 +97,7 @@ function valueRow(value: NodeVersion): object {
   return {
     ...pick(value, 'revision', 'version'),
     time: isoTime(time),
-    ...pick(value, 'who', 'reason'),
+    ...pick(value, 'actor', 'reason'),
     ...payloadRow(value),
     end: end === undefined ? null : { ...end, time: isoTime(end.time) },
   };
@@ -110,7 +110,7 @@ async function forgetValues(
 ): Promise<void> {
   const value = purge === true ? undefined : purge;
   try {
-    const { values, revision } = await client.admin.forget(path, { value, reason });
+    const { values, revision } = await client.admin.purgeHistory(path, { value, reason });
     printText(`${path}: ${count(values, 'earlier value')} erased, revision ${revision}`);
   } catch (error) {
     if (!isRollcallError(error, 'NO_NODE')) throw error;

@@ -68,9 +68,9 @@ async function changeQuota(client: Client, path: string, options: QuotaOptions):
     return;
   }
   if ((await client.get(path)) === undefined) throw await noSuchPath(client, path);
-  const nodesMax = options.nodes ?? before?.nodesMax;
-  const bytesMax = options.bytes ?? before?.bytesMax;
-  const set = () => client.admin.setQuota(path, { nodesMax, bytesMax });
+  const maxNodes = options.nodes ?? before?.maxNodes;
+  const maxBytes = options.bytes ?? before?.maxBytes;
+  const set = () => client.admin.setQuota(path, { maxNodes, maxBytes });
   const revision = await onPath(client, path, set);
   const after = (await client.admin.quotas()).find((quota) => quota.path === path);
   const used = after === undefined ? '' : `: ${describeQuota(after)}`;
@@ -87,19 +87,19 @@ function noQuota(quotas: readonly QuotaView[], path: string): Exit {
 /** "12 of 1000 nodes, 3.4 KiB of 10.0 MiB". */
 export function describeQuota(quota: QuotaView): string {
   const parts = [
-    ...(quota.nodesMax === 0 ? [] : [`${nodesOf(quota)} nodes`]),
-    ...(quota.bytesMax === 0 ? [] : [bytesOf(quota)]),
+    ...(quota.maxNodes === 0 ? [] : [`${nodesOf(quota)} nodes`]),
+    ...(quota.maxBytes === 0 ? [] : [bytesOf(quota)]),
   ];
   return parts.join(', ');
 }
 
-export function nodesOf({ nodes, nodesMax }: Pick<QuotaView, 'nodes' | 'nodesMax'>): string {
-  return nodesMax === 0 ? String(nodes) : `${nodes} of ${nodesMax}`;
+export function nodesOf({ nodes, maxNodes }: Pick<QuotaView, 'nodes' | 'maxNodes'>): string {
+  return maxNodes === 0 ? String(nodes) : `${nodes} of ${maxNodes}`;
 }
 
-function bytesOf({ bytes, bytesMax }: QuotaView): string {
+function bytesOf({ bytes, maxBytes }: QuotaView): string {
   const used = describeSize(bytes);
-  return bytesMax === 0 ? used : `${used} of ${describeSize(bytesMax)}`;
+  return maxBytes === 0 ? used : `${used} of ${describeSize(maxBytes)}`;
 }
 
 type DuOptions = Flags & { readonly depth: number };

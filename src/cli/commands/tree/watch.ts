@@ -85,7 +85,7 @@ export function treeEventPrinter(path: string): (event: api.WatchEvent, seen: Se
     switch (event.type) {
       case 'snapshot': {
         const gap = gapOf(event, history);
-        history = event.history;
+        history = event.clusterEpoch;
         const head = `${at} snapshot ${printable(path)}  ${count(event.nodes.length, 'node')}${gap}`;
         const nodes = event.nodes.map((node) => ({ type: '', text: nodeLine(node) }));
         return [{ type: event.type, text: `${head}  rev ${event.revision}` }, ...nodes];
@@ -119,10 +119,10 @@ export function treeEventRows(event: api.WatchEvent, seen: Seen): object[] {
   const time = isoTime(seen.time);
   switch (event.type) {
     case 'snapshot': {
-      const { type, revision, nodes, marked, history } = event;
-      const whose = history ? { history } : {};
+      const { type, revision, nodes, resync, clusterEpoch } = event;
+      const whose = clusterEpoch ? { clusterEpoch } : {};
       const row = { type, time, revision, nodes: nodes.map(nodeRow), ...whose };
-      return [marked ? { ...row, marked } : row];
+      return [resync ? { ...row, marked: resync } : row];
     }
     case 'change':
       return event.changes.map(({ type, node, cause }) => {

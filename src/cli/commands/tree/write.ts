@@ -78,7 +78,7 @@ export function addSet(group: Command): void {
 interface Change {
   readonly bytes: Uint8Array;
   /** In whose name. */
-  readonly by: api.By;
+  readonly by: api.AuditInfo;
   readonly version?: number | undefined;
 }
 
@@ -290,7 +290,7 @@ async function removeOne(
   }
 }
 
-async function removeAll(client: api.Client, path: string, by: api.By): Promise<void> {
+async function removeAll(client: api.Client, path: string, by: api.AuditInfo): Promise<void> {
   const { nodes, changes, revision } = await removeSubtree(client, path, by);
   const how = changes === 1 ? '' : ` in ${changes} changes`;
   printText(`${path} removed, ${count(nodes, 'node')}${how}, revision ${revision}`);
@@ -332,7 +332,7 @@ async function sumOf(client: api.Client, path: string) {
 
 interface Removed {
   /** In whose name. */
-  readonly by: api.By;
+  readonly by: api.AuditInfo;
   nodes: number;
   /** Each at a revision of its own. */
   changes: number;
@@ -347,7 +347,11 @@ const ROUNDS_MAX = 100;
  * Removes a subtree: at one revision when the cluster takes it in one, else in pieces from below, so that at every
  * moment what is left is whole. Nodes that others remove meanwhile are no failure.
  */
-async function removeSubtree(client: api.Client, path: string, by: api.By): Promise<Removed> {
+async function removeSubtree(
+  client: api.Client,
+  path: string,
+  by: api.AuditInfo,
+): Promise<Removed> {
   const removed: Removed = { by, nodes: 0, changes: 0, revision: 0 };
   if (await removeAtOnce(client, path, removed)) return removed;
   note('too large for one revision: removing it in parts');

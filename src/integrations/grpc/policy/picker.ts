@@ -77,7 +77,7 @@ export class RollPicker implements experimental.Picker {
   }
 
   /** undefined: of those that are connected the view lets none be picked. */
-  #acquire(options: api.PickOptions, call: object): api.Picked | undefined {
+  #acquire(options: api.PickOptions, call: object): api.PickHandle | undefined {
     this.#look();
     const tried = this.#triedBy.get(call) ?? NONE;
     const passed = tried.length < this.#connected ? tried : NONE;
@@ -146,7 +146,7 @@ export class RollPicker implements experimental.Picker {
     )?.[1];
   }
 
-  #accounted(picked: api.Picked, result: PickResult): PickResult {
+  #accounted(picked: api.PickHandle, result: PickResult): PickResult {
     this.#unbegun.add(picked);
     const { isFailure } = this.terms;
     return {
@@ -185,7 +185,7 @@ const BEGIN_MS_MAX = 10_000;
  */
 export class Unbegun {
   /** When they were picked, in that order. */
-  readonly #sinceMs = new Map<api.Picked, number>();
+  readonly #sinceMs = new Map<api.PickHandle, number>();
   readonly #nowMs: () => number;
 
   constructor(nowMs = () => performance.now()) {
@@ -193,7 +193,7 @@ export class Unbegun {
   }
 
   /** At each pick: there is no other moment at which they matter. */
-  add(picked: api.Picked): void {
+  add(picked: api.PickHandle): void {
     const nowMs = this.#nowMs();
     for (const [each, sinceMs] of this.#sinceMs) {
       if (nowMs - sinceMs < BEGIN_MS_MAX) break;
@@ -203,7 +203,7 @@ export class Unbegun {
     this.#sinceMs.set(picked, nowMs);
   }
 
-  begun(picked: api.Picked): void {
+  begun(picked: api.PickHandle): void {
     this.#sinceMs.delete(picked);
   }
 }

@@ -98,7 +98,7 @@ export class ServiceAgent extends Agent implements NodeAgent {
   }
 
   #assign(request: ClientRequest, options: SocketTerms): void {
-    let picked: api.Picked;
+    let picked: api.PickHandle;
     try {
       picked = this.#discovery.acquire(this.#pick(request));
     } catch (error) {
@@ -217,7 +217,7 @@ function hostOf(location: string): string | undefined {
  */
 function reportAtEnd(
   request: ClientRequest,
-  picked: api.Picked,
+  picked: api.PickHandle,
   isFailure: AgentOptions['isFailure'],
 ): void {
   const beganAtMs = performance.now();

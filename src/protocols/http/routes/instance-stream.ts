@@ -120,8 +120,10 @@ class Telling {
   }
 
   /** He has seen what this member does not know yet. */
-  isAhead({ history, revision, changed }: RollSet): boolean {
-    return this.#seen?.history === history && this.#seen.revision > Math.max(revision, changed);
+  isAhead({ clusterEpoch, revision, changed }: RollSet): boolean {
+    return (
+      this.#seen?.history === clusterEpoch && this.#seen.revision > Math.max(revision, changed)
+    );
   }
 
   knows({ changed }: RollSet): boolean {
@@ -130,24 +132,25 @@ class Telling {
 
   /** Events; a long one comes in pieces. */
   *of(set: RollSet): Generator<string | EncodedText> {
-    const { changed, history, settings } = set;
+    const { changed, clusterEpoch, settings } = set;
     const missed = this.#missed(set);
     if (missed === undefined) yield* this.#snapshot(set);
-    else if (this.#view === undefined && isUnrouted(set)) yield* this.#changes(missed, history);
+    else if (this.#view === undefined && isUnrouted(set))
+      yield* this.#changes(missed, clusterEpoch);
     else yield* this.#effectiveChanges(set, missed);
     this.#last = set;
     if (settings === this.#settings) return;
     this.#settings = settings;
     const { version, revision } = settings;
     const message = settingsMessage(settings, { version, revision });
-    const id = { history, revision: changed };
+    const id = { history: clusterEpoch, revision: changed };
     yield eventText('settings', JSON.stringify(toJson('ServiceSettings', message)), id);
   }
 
   /** Undefined: only a snapshot says it. Of whom a reader with a filter knew before he came again, nobody knows. */
   #missed(set: RollSet): readonly RollChange[] | undefined {
     if (this.#last !== undefined) return set.since(this.#last.changed);
-    if (this.#filter !== undefined || this.#seen?.history !== set.history) return undefined;
+    if (this.#filter !== undefined || this.#seen?.history !== set.clusterEpoch) return undefined;
     const { revision } = this.#seen;
     // The weights that the client has from an earlier stream are unknown.
     if (!isUnrouted(set) || set.settings.revision > revision) return undefined;
@@ -167,8 +170,8 @@ class Telling {
     this.#remember(set, view);
     const changes = changesBetween(from, view, { service: set, missed });
     if (changes.length === 0) return;
-    const { history, changed: revision } = set;
-    yield `id: ${history}:${revision}\nevent: changes\ndata: {"revision":${revision},"changes":[`;
+    const { clusterEpoch, changed: revision } = set;
+    yield `id: ${clusterEpoch}:${revision}\nevent: changes\ndata: {"revision":${revision},"changes":[`;
     for (let i = 0; i < changes.length; i += HTTP_INSTANCES_AT_ONCE_MAX) {
       const piece = changes.slice(i, i + HTTP_INSTANCES_AT_ONCE_MAX);
       yield `${i === 0 ? '' : ','}${piece.map(changeText).join(',')}`;
@@ -178,15 +181,15 @@ class Telling {
 
   /** Marked: it replaces what he knew. */
   *#snapshot(set: RollSet): Generator<string> {
-    const { changed: revision, history } = set;
+    const { changed: revision, clusterEpoch } = set;
     const isFirst = this.#last === undefined;
     const marked = !isFirst || this.#seen !== undefined;
-    const epochChanged = isFirst && marked && this.#seen?.history !== history;
+    const epochChanged = isFirst && marked && this.#seen?.history !== clusterEpoch;
     const view = effectiveView(set, this.#filter, this.#view);
     this.#remember(set, view);
-    yield `id: ${history}:${revision}\nevent: snapshot\ndata: {"instances":[`;
+    yield `id: ${clusterEpoch}:${revision}\nevent: snapshot\ndata: {"instances":[`;
     yield* instancesTexts(view.instances);
-    yield `],"revision":${revision},"marked":${marked},"epochChanged":${epochChanged}}\n\n`;
+    yield `],"revision":${revision},"resync":${marked},"epochChanged":${epochChanged}}\n\n`;
   }
 
   *#changes(changes: readonly RollChange[], history: string): Generator<string | EncodedText> {

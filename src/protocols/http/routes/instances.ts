@@ -63,8 +63,8 @@ async function shown(
   { context }: Parts,
   { set, filter, hasWaited }: Listing,
 ): Promise<Response> {
-  const { revision, changed, history } = set;
-  const tag = `"${history}:${changed}"`;
+  const { revision, changed, clusterEpoch } = set;
+  const tag = `"${clusterEpoch}:${changed}"`;
   const headers = { etag: tag, 'cache-control': 'no-cache', ...ageIn(context.service) };
   if (c.req.header('if-none-match') === tag) return send(c, '', headers, 304);
   const list = await bodies.get(set.instances, filterText(filter), () => {
@@ -76,7 +76,7 @@ async function shown(
   if (hasWaited && list.length <= HTTP_ANSWER_AT_ONCE_BYTES_MAX)
     await c.get('turns').wait(list.length);
   const line = list.length === 0 ? '' : '\n';
-  const rest = `],"revision":${revision},"changed":${changed},"history":"${history}"}\n`;
+  const rest = `],"revision":${revision},"changed":${changed},"clusterEpoch":"${clusterEpoch}"}\n`;
   const json = { ...headers, 'content-type': 'application/json' };
   return send(c, [`{"instances":[${line}`, list, `${line}${rest}`], json);
 }
@@ -106,7 +106,7 @@ export async function keepInstance(c: Request, { kept }: Parts, query: Said): Pr
 
 /** Deregisters the caller's own instance, or with a reason any instance, as an operator. */
 export async function removeInstance(c: Request, parts: Parts, query: Said): Promise<Response> {
-  const { reason, who = actorOf(c, parts), address = '', port = 0 } = query;
+  const { reason, actor = actorOf(c, parts), address = '', port = 0 } = query;
   if (reason === undefined) {
     const target = fromJson('DeregisterTtlRequest', { ...c.req.param(), address, port });
     const revision = await parts.kept.leave(target, callerOf(c));
@@ -114,7 +114,7 @@ export async function removeInstance(c: Request, parts: Parts, query: Said): Pro
   }
   if (address !== '' || port !== 0)
     throw invalid('reason deregisters any holder of the id: leave out address and port, or reason');
-  const message = fromJson('DeregisterRequest', { ...c.req.param(), reason, who });
+  const message = fromJson('DeregisterRequest', { ...c.req.param(), reason, actor });
   const answer = await talk(c, parts, (talking) => talking.run(CATALOG.Deregister, message));
   return sendJson(c, toJson('DeregisterResponse', answer));
 }

@@ -130,8 +130,8 @@ function carrying<Of extends Method>(
 
 /** Whoever does not say who he is, is in the audit by what he has shown, or by his address. */
 function withActor(request: Name, said: Said, c: Request, parts: Parts): Said {
-  const isAct = said.who === undefined && fieldSchema(request, 'who') !== undefined;
-  return isAct ? { ...said, who: actorOf(c, parts) } : said;
+  const isAct = said.actor === undefined && fieldSchema(request, 'actor') !== undefined;
+  return isAct ? { ...said, actor: actorOf(c, parts) } : said;
 }
 
 /** Where there are rules, the member itself adds what he has shown. */

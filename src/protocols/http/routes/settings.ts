@@ -21,8 +21,8 @@ export async function writeSettings(c: Request, parts: Parts, query: Said): Prom
   if (condition === 'none' || condition === 'there')
     throw invalid('settings always exist: send if-match with the etag that you have read');
   const { version: _, revision, ...settings } = await jsonOf(c);
-  const { who = actorOf(c, parts), reason = '' } = query;
-  const said = { ...c.req.param(), settings, who, reason };
+  const { actor = actorOf(c, parts), reason = '' } = query;
+  const said = { ...c.req.param(), settings, actor, reason };
   const seen = condition === 'any' ? revision : condition;
   const answer = await talk(c, parts, async (talking) => {
     const over = seen === undefined ? {} : { version: await versionOf(seen, c, talking) };

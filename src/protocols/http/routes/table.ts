@@ -34,7 +34,7 @@ const whole = (description: string): JsonSchema => ({
   description,
 });
 
-const WHY = { reason: text('why, for the audit'), who: text('who does it, for the audit') };
+const WHY = { reason: text('why, for the audit'), actor: text('who does it, for the audit') };
 const FILTER = {
   state: texts('STARTING, UP, DRAINING or DOWN'),
   zone: text('of the instance'),
@@ -165,7 +165,7 @@ const SERVICES: readonly Route[] = [
     'drains an instance, or refuses its registration',
     {
       of: 'SetOverride',
-      query: ['action', 'who', 'reason'],
+      query: ['action', 'actor', 'reason'],
       extra: { for: FOR },
       say: untilFrom,
       runs: CATALOG.SetOverride,
@@ -173,7 +173,7 @@ const SERVICES: readonly Route[] = [
   ),
   operation('DELETE /services/{service}/instances/{id}/override', 'undoes that', {
     of: 'DeleteOverride',
-    query: ['who', 'reason'],
+    query: ['actor', 'reason'],
     runs: CATALOG.DeleteOverride,
   }),
   operation('GET /overrides', 'instances that are drained, or refused', {
@@ -278,7 +278,7 @@ const PAST: readonly Route[] = [
   }),
   question('GET /calls', 'how calls went in the last 15 minutes, or ?minutes=N; ?service=NAME', {
     of: 'Calls',
-    query: ['service', 'minutes', 'own'],
+    query: ['service', 'minutes', 'localOnly'],
     asks: MEMBER.Calls,
   }),
 ];
@@ -305,7 +305,7 @@ const OPERATORS: readonly Route[] = [
   }),
   operation('DELETE /sessions/{session}', 'ends a session, with its instances', {
     of: 'RevokeSession',
-    query: ['who', 'reason'],
+    query: ['actor', 'reason'],
     runs: SESSIONS.Revoke,
   }),
   question('GET /status', 'the state of the member that answers', {

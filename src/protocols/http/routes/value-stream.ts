@@ -101,9 +101,9 @@ type SnapshotDelivery = Delivery & { readonly type: 'snapshot' };
 
 /** Only a complete one can be gone on from. */
 function snapshotText(snapshot: SnapshotDelivery, history: string): string {
-  const { revision, complete, marked, isForeign: epochChanged, restarted } = snapshot;
+  const { revision, complete, resync, isForeign: epochChanged, restarted } = snapshot;
   const nodes = snapshot.nodes.map(snapshotNodeMessage);
-  const message = { nodes, revision, complete, marked, epochChanged, restarted };
+  const message = { nodes, revision, complete, resync, epochChanged, restarted };
   const data = JSON.stringify(toJson('Snapshot', message));
   return eventText('snapshot', data, complete ? { history, revision } : undefined);
 }

@@ -99,12 +99,12 @@ interface Writing {
 
 /** For the past of the value. */
 interface By {
-  readonly who: string;
+  readonly actor: string;
   readonly reason: string;
 }
 
-function byOf({ who = '', reason = '' }: Said): By {
-  return { who: who as string, reason: reason as string };
+function byOf({ actor = '', reason = '' }: Said): By {
+  return { actor: actor as string, reason: reason as string };
 }
 
 /** Somebody may delete, or make, what was there a moment ago: so often it is tried again. */

@@ -27,7 +27,7 @@ export function callsOf(sight: Sight, service = ''): Promise<CallsSeen> {
       [1, 2].map(async (minutes) => {
         const found = await sight.own('Calls', { service, minutes });
         const rows = (service === '' ? found?.services : found?.instances) ?? [];
-        return { rows, silent: found?.silent ?? [] };
+        return { rows, silent: found?.unreachableMembers ?? [] };
       }),
     );
     // A cluster that has just been started knows of no call before.

@@ -67,7 +67,7 @@ export class Sight {
 
   /** Rejects with DENIED where he may not see it. */
   async read<Type extends Answer['type']>(query: Query, type: Type): Promise<Known<Type>> {
-    const asked = { type: 'read', query, consistency: 'session', floor: NO_INDEX } as const;
+    const asked = { type: 'read', query, consistency: 'session', minRevision: NO_INDEX } as const;
     return answerOf(await this.#talk.ask(asked), type);
   }
 

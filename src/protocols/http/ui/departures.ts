@@ -22,10 +22,10 @@ export async function goneFrom(sight: Sight, service: string, since: number): Pr
 }
 
 export function goneRow(sight: Sight, departure: Departure, isBack: boolean): GoneRow {
-  const { id, address, port, time, reason, who, timeoutMs, member } = departure;
+  const { id, address, port, time, reason, actor, timeoutMs, member } = departure;
   const shown = { ...departure, sessionTimeoutMs: timeoutMs, member: sight.nameOfMember(member) };
   const text = `${asSentence(describeReason(shown))} ${asSentence(adviseOn(shown))}`;
-  return { id, address, port, time, reason, text, who, isBack };
+  return { id, address, port, time, reason, text, who: actor, isBack };
 }
 
 export const LATELY_MS = 15 * 60_000;

@@ -78,7 +78,7 @@ export function endOf(event: PastEvent): number {
 export function asHappening(event: PastEvent): Happening {
   const time = endOf(event);
   const kind = kindOf(event);
-  const [who, why] = event.type === 'act' ? [event.act.who, event.act.why] : ['', ''];
+  const [who, why] = event.type === 'act' ? [event.act.actor, event.act.reason] : ['', ''];
   const text = event.type === 'act' ? subjectOf(event.act) : describeEvent(event);
   return { id: keyOf(event), time, kind, text, who, why, place: whereSeen(event) };
 }
@@ -103,7 +103,7 @@ function whereSeen(event: PastEvent): string {
     return ON_VALUES.has(action) ? placeOfValue(subject) : 'cluster';
   }
   if (event.type === 'leader' || event.type === 'log' || event.type === 'start') return 'cluster';
-  const services = event.shares.filter(({ trait }) => trait === 'service');
+  const services = event.commonAttributes.filter(({ name }) => name === 'service');
   const only = services.length === 1 && services[0]!.count === event.sample;
   const tab = event.type === 'joined' ? '' : '?tab=left';
   return only ? `${placeOf(services[0]!.value)}${tab}` : '';

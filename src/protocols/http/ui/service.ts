@@ -132,8 +132,8 @@ async function rowsOf(
   });
 }
 
-function overrideOf({ action, until, who, reason }: NonNullable<Instance['override']>) {
-  return { action, until, who, why: reason };
+function overrideOf({ action, until, actor, reason }: NonNullable<Instance['override']>) {
+  return { action, until, who: actor, why: reason };
 }
 
 const isAddress = (identity: string): boolean => identity.startsWith('ip:');

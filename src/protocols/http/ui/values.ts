@@ -60,8 +60,8 @@ function textOf(node: TreeNode | undefined): string | undefined {
   return Buffer.from(node.data).toString('utf8');
 }
 
-function versionOf({ revision, version, time, who, why, data }: NodeVersion): ValueVersion {
-  return { revision, version, time, who, why, bytes: data.length };
+function versionOf({ revision, version, time, actor, reason, data }: NodeVersion): ValueVersion {
+  return { revision, version, time, who: actor, why: reason, bytes: data.length };
 }
 
 async function childrenOf(sight: Sight, path: string, after: string): Promise<Found> {

@@ -71,7 +71,7 @@ function modeOf(status: ServiceStatus): WordFacts['mode'] {
 
 /** The first sessions of the cluster, each with the first of its nodes. */
 async function findOwners(context: ZooKeeperContext): Promise<readonly OwnerFacts[]> {
-  const read = { type: 'read', consistency: 'session', floor: NO_INDEX } as const;
+  const read = { type: 'read', consistency: 'session', minRevision: NO_INDEX } as const;
   const page = { after: NO_SESSION, limit: PAGE_NODES_MAX };
   const [found] = await ask(context, [{ ...read, query: { type: 'sessions', ...page } }]);
   if (found?.type !== 'answer' || found.answer.type !== 'sessions') return [];

@@ -22,7 +22,7 @@ test('a server stopped before it has heard that it joined drains and deregisters
   const server = spawn(process.execPath, [PROGRAM, proxy.address, 'blue'], { stdio: 'inherit' });
   onTestFinished(() => void server.kill('SIGKILL'));
   const seen: string[] = [];
-  for await (const event of client.roll('web')) {
+  for await (const event of client.watchInstances('web')) {
     seen.push(...stepOf(event));
     if (event.type === 'join') server.kill('SIGTERM');
     if (event.type === 'leave') break;

@@ -295,7 +295,7 @@ describe('bounds', () => {
       quota: unknown;
     }[];
     expect(usage.find(({ path }) => path === '/team')).toMatchObject({ nodes: 2, bytes: 2048 });
-    expect(usage.find(({ path }) => path === '/team')!.quota).toMatchObject({ nodesMax: 3 });
+    expect(usage.find(({ path }) => path === '/team')!.quota).toMatchObject({ maxNodes: 3 });
     expect((await lines('du', '/team/a')).at(-1)).toMatchInlineSnapshot(
       `"within the quota of /team: 2 of 3 nodes, 2.0 KiB of 4.0 KiB"`,
     );

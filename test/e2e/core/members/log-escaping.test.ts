@@ -7,8 +7,8 @@ import { HIDDEN, TEXTS } from '../../../support/cli/control-characters.js';
 it('the JSON log escapes control characters and preserves their values', () => {
   const built = join(import.meta.dirname, '../../../../dist/cli/member/logger.js');
   const program = `import { createLogger } from ${JSON.stringify(built)};
-    createLogger({ name: 'r1', logLevel: 'info' }).info({ who: ${JSON.stringify(TEXTS)} }, 'a');`;
+    createLogger({ name: 'r1', logLevel: 'info' }).info({ actor: ${JSON.stringify(TEXTS)} }, 'a');`;
   const { stderr } = spawnSync(process.execPath, ['--input-type=module', '--eval', program]);
   expect(String(stderr)).not.toMatch(HIDDEN);
-  expect(JSON.parse(String(stderr)).who).toEqual(TEXTS);
+  expect(JSON.parse(String(stderr)).actor).toEqual(TEXTS);
 });

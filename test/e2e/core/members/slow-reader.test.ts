@@ -76,7 +76,7 @@ function followLags(reader: Client): number[] {
   onTestFinished(() => watch.close());
   void (async () => {
     for await (const event of watch) {
-      expect(event).not.toMatchObject({ marked: true });
+      expect(event).not.toMatchObject({ resync: true });
       if (event.type !== 'change') continue;
       for (const { node } of event.changes)
         lags.push(performance.now() - Number(toldBy(node.data).at));
@@ -150,7 +150,7 @@ test('slow readers while changes pass: marked, bounded, and nobody else is late'
   let isMarked = false;
   watch.read(({ kind, snapshot, events }) => {
     if (kind === 'snapshot') {
-      isMarked ||= snapshot!.marked;
+      isMarked ||= snapshot!.resync;
       for (const { node } of snapshot!.nodes) watched.set(node!.path, toldBy(node!.data).round);
     }
     if (kind === 'events')

@@ -155,7 +155,7 @@ describe('a registered server', () => {
     const service = fresh('web');
     const events: InstanceEvent[] = [];
     const left = (async () => {
-      for await (const event of roll.roll(service)) {
+      for await (const event of roll.watchInstances(service)) {
         events.push(event);
         if (event.type === 'leave') return;
       }

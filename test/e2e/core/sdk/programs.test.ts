@@ -67,7 +67,7 @@ test.each([
     const roll = connect(cluster.endpoints);
     onTestFinished(() => roll.close());
     const told: string[] = [];
-    for await (const event of roll.roll(signal)) {
+    for await (const event of roll.watchInstances(signal)) {
       if (event.type === 'snapshot') child.kill(signal);
       if (event.type === 'change') told.push(event.instance.state);
       if (event.type === 'leave') told.push(event.reason);
@@ -84,7 +84,7 @@ test('a server that is killed leaves the roll within its grace', async () => {
   const roll = connect(cluster.endpoints);
   onTestFinished(() => roll.close());
   let killedAtMs = 0;
-  for await (const event of roll.roll('killed')) {
+  for await (const event of roll.watchInstances('killed')) {
     if (event.type === 'snapshot') {
       child.kill('SIGKILL');
       killedAtMs = performance.now();

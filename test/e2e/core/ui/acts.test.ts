@@ -128,7 +128,7 @@ test('strangers’ text is text', async () => {
   const place = ['services', name, 'instances', name, 'override'].map(encodeURIComponent).join('/');
   const drained = await fetch(`http://${httpAddress}/api/v1/${place}`, {
     method: 'PUT',
-    body: JSON.stringify({ action: 'drain', reason: text, who: text }),
+    body: JSON.stringify({ action: 'drain', reason: text, actor: text }),
   });
   expect(drained.status).toBe(200);
   await client.create('/strange', '');

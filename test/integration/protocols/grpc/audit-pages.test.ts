@@ -14,7 +14,12 @@ const { Cluster, Tree } = services;
 test('acts with the longest words come in pages that every client takes, none left out', async () => {
   const word = 'w'.repeat(1_000);
   const path = `/${Array.from({ length: 16 }, () => 'p'.repeat(250)).join('/')}`;
-  await harness.call(Tree.SetQuota, { path: '/', nodesMax: 1_000_000, who: 'op', reason: 'first' });
+  await harness.call(Tree.SetQuota, {
+    path: '/',
+    maxNodes: 1_000_000,
+    actor: 'op',
+    reason: 'first',
+  });
   let at = '';
   for (const part of path.split('/').slice(1)) {
     at = `${at}/${part}`;
@@ -25,8 +30,8 @@ test('acts with the longest words come in pages that every client takes, none le
     await Promise.all(
       acts
         .slice(from, from + 200)
-        .map((nodesMax) =>
-          harness.call(Tree.SetQuota, { path, nodesMax, who: word, reason: word }),
+        .map((maxNodes) =>
+          harness.call(Tree.SetQuota, { path, maxNodes, actor: word, reason: word }),
         ),
     );
   const revisions: number[] = [];

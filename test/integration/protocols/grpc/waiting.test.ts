@@ -99,7 +99,7 @@ it('changes that wait are given up for a marked snapshot once the reader reads a
     return call.kinds.length === 5;
   });
   const snapshots = call.messages.flatMap(({ snapshot }) => snapshot ?? []);
-  const shown = snapshots.map(({ marked, instances }) => [marked, instances.map(({ id }) => id)]);
+  const shown = snapshots.map(({ resync, instances }) => [resync, instances.map(({ id }) => id)]);
   expect(shown).toEqual([
     [false, ['a']],
     [true, ['a']],
@@ -197,6 +197,6 @@ it('a slow subscriber under a split gets a marked snapshot if the bound is excee
     call!.take();
     return call!.shown === 1 + 3;
   });
-  expect(call!.messages.findLast(({ snapshot }) => snapshot)!.snapshot!.marked).toBe(true);
+  expect(call!.messages.findLast(({ snapshot }) => snapshot)!.snapshot!.resync).toBe(true);
   expect(call!.errors).toEqual([]);
 });

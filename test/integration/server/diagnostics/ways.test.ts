@@ -18,8 +18,8 @@ test('each port of the other members is tried, and says why it cannot be reached
   const ways = await tryWays(members, 'r1');
   server.close();
   expect(ways).toMatchObject([
-    { member: 'r2', port: 'peer', address: open, problem: '' },
-    { member: 'r2', port: 'client', address: closed, problem: 'ECONNREFUSED' },
-    { member: 'r3', port: 'peer', address: open, problem: '' },
+    { member: 'r2', port: 'peer', address: open, error: '' },
+    { member: 'r2', port: 'client', address: closed, error: 'ECONNREFUSED' },
+    { member: 'r3', port: 'peer', address: open, error: '' },
   ]);
 });

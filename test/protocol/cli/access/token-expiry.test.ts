@@ -140,7 +140,9 @@ test('why names the expiry for SDK and TTL registrations, and not for an earlier
   await http.put('/services/web/instances/rest?ttl=8s', AT, bearer('brief'));
   const departures = () => admin.admin.departures('web');
   await http.harness.advanceUntil(async () => (await departures()).length === 3);
-  const causes = Object.fromEntries((await departures()).map(({ id, why }) => [id, why]));
+  const causes = Object.fromEntries(
+    (await departures()).map(({ id, actorReason }) => [id, actorReason]),
+  );
   expect(causes).toEqual({ stopped: '', sdk: TOKEN_EXPIRED, rest: TOKEN_EXPIRED });
   const facts = await readWhyFacts(admin, { service: 'web', id: 'sdk' });
   const text = describeWhy(facts, Date.now()).join('\n');

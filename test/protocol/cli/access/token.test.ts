@@ -49,7 +49,7 @@ test('a token that is in use is replaced only when that was asked for, and the a
   await createToken(client, { ...WEB, replace: true });
   await createToken(client, { ...WEB, leaked: true, reason: 'it leaked' });
   const audit = await takeFirst(client.admin.audit(), 3);
-  expect(audit.map(({ subject, why }) => [subject, why])).toMatchInlineSnapshot(`
+  expect(audit.map(({ subject, reason }) => [subject, reason])).toMatchInlineSnapshot(`
     [
       [
         "token web",

@@ -108,7 +108,7 @@ export function deregister(body: Deregister, work: Work): Outcome {
   if (node === undefined) return refused('NO_NODE');
   const { incarnation } = node.stat;
   if (body.incarnation !== 0 && incarnation !== body.incarnation) return refused('REPLACED');
-  const isOperator = body.who !== '';
+  const isOperator = body.actor !== '';
   const isMine = isOwn(node, work);
   if (!isMine && !isOperator && !isAnyones(node, work)) return refused('DENIED');
   if (node.stat.childCount > 0) return refused('NOT_EMPTY');
@@ -140,11 +140,11 @@ export function setSettings(body: SetSettings, work: Work): Outcome {
 }
 
 export function setOverride(body: SetOverride, work: Work): Outcome {
-  const { service, id, action, who, reason, until } = body;
+  const { service, id, action, actor, reason, until } = body;
   const { overrides } = work.state;
   const path = `${ROOT}/${service}/${id}`;
   if (action !== 'lift')
-    overrides.set(path, { action, who, reason, until, revision: asRevision(work.at.revision) });
+    overrides.set(path, { action, actor, reason, until, revision: asRevision(work.at.revision) });
   else if (!overrides.delete(path)) return { type: 'done' };
   if (action === 'deregister') work.removeSuspect(path);
   return shown(path, action === 'deregister', work);

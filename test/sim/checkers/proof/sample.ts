@@ -102,7 +102,7 @@ export class Sample {
     let from = typeof terms.start === 'number' ? terms.start : 0;
     if (terms.start === 'snapshot') {
       from = this.revision;
-      watch.snapshot({ revision: from, nodes: this.#nodes(terms), marked: false });
+      watch.snapshot({ revision: from, nodes: this.#nodes(terms), resync: false });
     }
     return {
       watch,

@@ -40,8 +40,8 @@ function snapshotProblem(
   { watch, history }: { readonly watch: WatchRecord; readonly history: History },
 ): string | undefined {
   if (item.type !== 'snapshot') return undefined;
-  const { revision, nodes, marked } = item;
-  if (!isFresh && !marked) return `was shown ${revision} without a word about what it missed`;
+  const { revision, nodes, resync } = item;
+  if (!isFresh && !resync) return `was shown ${revision} without a word about what it missed`;
   if (revision < history.truth.from) return undefined;
   if (revision > history.truth.to) return `was shown ${revision}, after the end`;
   const { versions } = replayOf(history);

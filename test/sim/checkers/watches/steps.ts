@@ -35,7 +35,7 @@ function walk(watch: WatchRecord): readonly WatchStep[] {
   let isFresh = watch.start === 'snapshot';
   let isFirst = true;
   return watch.items.map((item) => {
-    if (isFirst && item.type === 'snapshot' && item.marked && item.revision < (after ?? 0)) {
+    if (isFirst && item.type === 'snapshot' && item.resync && item.revision < (after ?? 0)) {
       after = undefined;
       position = undefined;
     }

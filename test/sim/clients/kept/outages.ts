@@ -120,7 +120,7 @@ class Service implements SimProgram {
       [SUSPECT_TIMEOUT]: `${random.pick(this.#isCalm ? [1_000, 300_000, 300_000] : [4_000, 6_000])}`,
     };
     const data = encodeSettings({ policy: '', minimumHealthy, fields });
-    const settings = { service: this.name, data, version: -1, who: '', why: '' };
+    const settings = { service: this.name, data, version: -1, actor: '', reason: '' };
     const stop = cluster.world.every(SETTINGS_RETRY_MS, () =>
       callMember(random, async (context) => {
         await converse(context, OWN_CALLER, (talk) =>

@@ -20,7 +20,7 @@ const READER = { identities: ['ip:10.0.0.8'] };
 const POLL_MS = 170;
 const WAIT_MS = 120;
 
-interface Shown extends Pick<RollSet, 'revision' | 'history'> {
+interface Shown extends Pick<RollSet, 'revision' | 'clusterEpoch'> {
   readonly roll: string;
   readonly member: string;
 }
@@ -39,7 +39,7 @@ export class Polls {
     const { problem } = this.#cluster;
     for (const { truth, history } of erasOf(this.#cluster)) {
       const roll = new RollTruth(truth, SERVICE);
-      for (const shown of this.#shown.filter((each) => each.history === history))
+      for (const shown of this.#shown.filter((each) => each.clusterEpoch === history))
         if (shown.roll !== roll.at(shown.revision))
           problem(
             `K4: ${shown.member} showed [${shown.roll}] at ${shown.revision}, and there was [${roll.at(shown.revision)}]`,
@@ -60,10 +60,10 @@ export class Polls {
           ? rolls.read(SERVICE, READER)
           : rolls.next(SERVICE, READER, { after, waitMs: WAIT_MS });
       asked.then(
-        ({ revision, history, instances, changed }) => {
+        ({ revision, clusterEpoch, instances, changed }) => {
           after = changed;
           world.count('polls answered');
-          this.#shown.push({ revision, history, roll: rollOf(instances), member });
+          this.#shown.push({ revision, clusterEpoch, roll: rollOf(instances), member });
         },
         (error) => {
           if (!isRollcallError(error)) throw error;

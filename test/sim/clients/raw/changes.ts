@@ -42,9 +42,9 @@ export const SHARED = ['/a', '/b'];
 const IDS = ['a', 'b', 'c'];
 const NAMES = ['k0', 'k1', 'k2', 'k3', 'k4'];
 const SERVICE = 'web';
-const BY = { who: 'sim', why: 'chance' };
+const BY = { actor: 'sim', reason: 'chance' };
 /** In whose names transactions are made, by the last letter of what they write. */
-const PEOPLE = [undefined, { who: 'ann', why: 'chance' }, { who: 'bob', why: '' }];
+const PEOPLE = [undefined, { actor: 'ann', reason: 'chance' }, { actor: 'bob', reason: '' }];
 /** All but writing; all but deleting below; all. */
 const PERMISSIONS = [29, 23, 31];
 const NODE = {
@@ -156,7 +156,7 @@ export class Changes {
     if (claim !== undefined && chance < 7)
       return { kind: 'updateInstance', service, ...claim, data: this.#data(claim.id, mark) };
     if (claim !== undefined && chance < 8)
-      return { kind: 'deregister', service, ...claim, who: '', why: '' };
+      return { kind: 'deregister', service, ...claim, actor: '', reason: '' };
     const id = IDS[this.#port % IDS.length]!;
     const at = { address: '10.0.0.1', port: this.#port, isStatic: false };
     const takeover = this.#random.below(6) === 0;
@@ -179,7 +179,7 @@ export class Changes {
     if (chance < 8) return this.#acl();
     const action = random.pick(['drain', 'lift', 'deregister', 'lift'] as const);
     const of = { service: SERVICE, id: random.pick(IDS), until: 0 };
-    return { kind: 'setOverride', ...of, action, who: BY.who, reason: BY.why };
+    return { kind: 'setOverride', ...of, action, actor: BY.actor, reason: BY.reason };
   }
 
   #settings(): CommandBody {

@@ -45,26 +45,32 @@ export class Reads {
     const consistency = random.below(2) === 0 ? 'linearizable' : 'session';
     const terms = { session: session(), seq: 0, timeoutMs: TIMEOUT_MS };
     const record = recorder.begin({ type: 'read', query, consistency }, terms);
-    const floor = asRevision(consistency === 'session' ? seen() : 0);
+    const minRevision = asRevision(consistency === 'session' ? seen() : 0);
     count('operations');
     const open = { deadlineMs: this.#host.nowMs() + TIMEOUT_MS, record };
     this.#open.add(open);
-    const question = { type: 'read', timeoutMs: TIMEOUT_MS, query, consistency, floor } as const;
+    const question = {
+      type: 'read',
+      timeoutMs: TIMEOUT_MS,
+      query,
+      consistency,
+      minRevision,
+    } as const;
     return [question, (reply) => this.#replied(open, reply)];
   }
 
   /** On a connection of its own, at a member that may be far behind: it must not answer before it is not (contract C4). */
   glance(): readonly [Question, Waiting] {
     const { name, count, problem, seen } = this.#host;
-    const floor = asRevision(seen());
+    const minRevision = asRevision(seen());
     const query = { type: 'get', path: `${OWN}/${name}` } as const;
     count('glances');
     const base = { type: 'read', timeoutMs: TIMEOUT_MS, query, consistency: 'session' } as const;
     const waiting = (reply: Reply | undefined) => {
-      if (reply?.type === 'answer' && reply.revision < floor)
-        problem(`C4: was shown ${reply.revision}, and had seen ${floor}`);
+      if (reply?.type === 'answer' && reply.revision < minRevision)
+        problem(`C4: was shown ${reply.revision}, and had seen ${minRevision}`);
     };
-    return [{ ...base, floor }, waiting];
+    return [{ ...base, minRevision }, waiting];
   }
 
   /** Whoever waits has waited for long enough. */

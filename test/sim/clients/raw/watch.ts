@@ -91,14 +91,14 @@ export class RawWatch {
     this.#record.events(batch);
   }
 
-  show({ nodes, revision, complete, marked, isForeign, restarted }: Snapshot): void {
+  show({ nodes, revision, complete, resync, isForeign, restarted }: Snapshot): void {
     if (this.isEnded) return;
     if (isForeign) this.#startOver();
     if (this.#scan === undefined || this.#scan.isComplete || restarted)
       this.#scan = { nodes: new Map(), isComplete: false, marked: false };
     for (const node of nodes) this.#scan.nodes.set(node.path, node);
     this.#scan.isComplete = complete;
-    this.#scan.marked ||= marked;
+    this.#scan.marked ||= resync;
     this.#showWhenCaughtUp(this.#scan, revision);
   }
 
@@ -140,13 +140,13 @@ export class RawWatch {
   /** A member that lags behind what was shown before is followed in silence until it has caught up. */
   #showWhenCaughtUp(scan: Scan, revision: number): void {
     if (!scan.isComplete || revision < this.revision) return;
-    const marked = scan.marked || this.hasShown;
+    const resync = scan.marked || this.hasShown;
     this.#scan = undefined;
     this.#needsSnapshot = false;
     this.hasShown = true;
     this.revision = revision;
     this.nodes = scan.nodes;
-    this.#record.snapshot({ revision, nodes: [...scan.nodes.values()], marked });
+    this.#record.snapshot({ revision, nodes: [...scan.nodes.values()], resync });
   }
 
   #apply(nodes: Map<string, TreeNode>, { events }: EventBatch): void {

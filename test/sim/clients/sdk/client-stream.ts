@@ -57,10 +57,10 @@ export class ClientStream implements ChannelStream {
       message: (bytes: Buffer) => {
         if (this.#isClosed) return;
         const frame = responseDeserialize(bytes);
-        if (history !== '' && frame.history !== '' && frame.history !== history)
-          problem(`H2: a stream that was meant for ${history} is served by ${frame.history}`);
+        if (history !== '' && frame.clusterEpoch !== '' && frame.clusterEpoch !== history)
+          problem(`H2: a stream that was meant for ${history} is served by ${frame.clusterEpoch}`);
         tap.received(frame);
-        told.heard(frame.history);
+        told.heard(frame.clusterEpoch);
         handler.frame(frame);
       },
       ended: (status: CallStatus | undefined) => this.#ended(status),

@@ -85,7 +85,7 @@ export class Machine {
 
   /** That its client follows; undefined: it has heard of none yet. */
   get history(): string | undefined {
-    return this.client.describe().history || undefined;
+    return this.client.describe().clusterEpoch || undefined;
   }
 
   /** How long it stood still, or will have. */

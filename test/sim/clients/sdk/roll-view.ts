@@ -43,8 +43,8 @@ export class RollViewer implements Work {
 
   act(): void {
     const { revision, instances, state } = this.#discovery;
-    const history = this.#shown.at(-1)?.history;
-    this.#looks.push(this.#look({ revision, instances, state, history }));
+    const clusterEpoch = this.#shown.at(-1)?.history;
+    this.#looks.push(this.#look({ revision, instances, state, clusterEpoch }));
     this.#pick();
   }
 
@@ -87,9 +87,9 @@ export class RollViewer implements Work {
     this.#shown.push(shown);
   }
 
-  #look({ revision, instances, state, history }: InstanceSet): Shown {
+  #look({ revision, instances, state, clusterEpoch }: InstanceSet): Shown {
     const { atMs } = this.#machine;
-    return { atMs, history, revision, state, roll: this.#rollOf({ instances }) };
+    return { atMs, history: clusterEpoch, revision, state, roll: this.#rollOf({ instances }) };
   }
 
   #rollOf({ instances }: Pick<InstanceSet, 'instances'>): Roll {

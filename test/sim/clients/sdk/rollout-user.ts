@@ -96,8 +96,8 @@ export class RolloutUser implements Work {
       steps: STEPS,
       everyMs: EVERY_MS,
       since: time.wallMs(),
-      why: '',
-      usual: initialBaseline({ ...USUAL, callers: 0 }, []),
+      reason: '',
+      baseline: initialBaseline({ ...USUAL, callers: 0 }, []),
       limits: DEFAULT_LIMITS,
       requiresVerify: false,
     };

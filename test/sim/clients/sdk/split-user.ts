@@ -51,8 +51,8 @@ export class SplitUser implements Work {
     this.#random = random;
     this.#users = users;
     this.#discovery = machine.client.discover(SERVICE);
-    this.#discovery.subscribe(({ history }) => {
-      this.#history = history;
+    this.#discovery.subscribe(({ clusterEpoch }) => {
+      this.#history = clusterEpoch;
     });
   }
 

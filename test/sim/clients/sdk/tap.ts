@@ -135,8 +135,8 @@ class Tap implements StreamTap {
     }
   }
 
-  received({ items, history }: wire.StreamResponse): void {
-    if (history !== '') this.#history = history;
+  received({ items, clusterEpoch }: wire.StreamResponse): void {
+    if (clusterEpoch !== '') this.#history = clusterEpoch;
     for (const { response, touched, ended } of items) {
       if (response !== undefined && response.id === this.#greeting?.id) this.#greeted(response);
       if (touched !== undefined) this.#touched(touched);

@@ -5,7 +5,7 @@ import type { Dispatcher } from 'undici';
 import type {
   Client,
   Discovery,
-  Picked,
+  PickHandle,
   PickOptions,
   RegisterOptions,
   Registration,
@@ -129,7 +129,7 @@ export interface Reported {
 }
 
 /** What is picked and reported through a view, while it goes on as before. */
-export function listenTo(discovery: { acquire(options?: PickOptions): Picked }): {
+export function listenTo(discovery: { acquire(options?: PickOptions): PickHandle }): {
   readonly reports: Reported[];
   underWay(): number;
 } {

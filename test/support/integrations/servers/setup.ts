@@ -1,7 +1,11 @@
 /** A cluster of one member in this process for a whole file, and what tests of served servers look at. */
 import { afterAll, beforeAll, onTestFinished } from 'vitest';
 import type { Client, Instance } from '../../../../src/client/index.js';
-import type { App, Served, ServeOptions } from '../../../../src/integrations/servers/index.js';
+import type {
+  App,
+  RunningServer,
+  ServeOptions,
+} from '../../../../src/integrations/servers/index.js';
 import { serve } from '../../../../src/integrations/servers/index.js';
 import { startTestCluster, type TestCluster } from '../../test-cluster.js';
 
@@ -12,7 +16,7 @@ export interface Stage {
   readonly cluster: TestCluster;
   readonly client: Client;
   /** Stopped with the test. */
-  serve(service: string, app: App, options?: ServeOptions): Promise<Served>;
+  serve(service: string, app: App, options?: ServeOptions): Promise<RunningServer>;
   /** The one instance of the service, as the roll has it. */
   find(service: string): Promise<Instance | undefined>;
 }
@@ -48,7 +52,7 @@ export async function follow(
   client: Client,
   service: string,
 ): Promise<() => Promise<readonly string[]>> {
-  const events = client.roll(service)[Symbol.asyncIterator]();
+  const events = client.watchInstances(service)[Symbol.asyncIterator]();
   await events.next();
   return async () => {
     const told: string[] = [];

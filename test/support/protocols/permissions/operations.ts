@@ -137,9 +137,9 @@ const OPERATORS: Record<string, Operation> = {
     await client.admin.revokeSession(session.id);
   },
   'list quotas': async ({ client }) => shown((await client.admin.quotas()).map((one) => one.path)),
-  'set a quota': ({ client }) => client.admin.setQuota('/config', { nodesMax: 10_000 }),
+  'set a quota': ({ client }) => client.admin.setQuota('/config', { maxNodes: 10_000 }),
   'erase what a node held': ({ client }) =>
-    client.admin.forget('/config/limits').catch((error) => {
+    client.admin.purgeHistory('/config/limits').catch((error) => {
       // Whoever may is told that there is nothing.
       if (!isRollcallError(error, 'NO_NODE')) throw error;
     }),

@@ -5,10 +5,10 @@ import type { Instance, InstanceEvent } from '../../../../src/client/index.js';
 
 test('a server that joined before the view did is told of as well, once', async () => {
   const instance = { service: 'web', id: 'red', address: '127.0.0.1', port: 80 } as Instance;
-  const snapshot = { type: 'snapshot', instances: [instance], revision: 7, time: 0, marked: false };
+  const snapshot = { type: 'snapshot', instances: [instance], revision: 7, time: 0, resync: false };
   async function* events() {
     yield snapshot as unknown as InstanceEvent;
-    yield { ...snapshot, marked: true } as unknown as InstanceEvent;
+    yield { ...snapshot, resync: true } as unknown as InstanceEvent;
   }
   const lines: string[] = [];
   const print = (line: string) => void lines.push(line);

@@ -24,8 +24,8 @@ const WELL: MemberDiagnostics = {
     swappedBytes: 0,
   },
   load: { average: 0.5, processors: 2, eventLoopLagMs: 3 },
-  disk: { freeBytes: 50 * GIB, totalBytes: 100 * GIB, writesMs: [0.3, 0.4, 0.9], problem: '' },
-  ways: [],
+  disk: { freeBytes: 50 * GIB, totalBytes: 100 * GIB, writesMs: [0.3, 0.4, 0.9], error: '' },
+  peerProbes: [],
   certificateError: '',
 };
 
@@ -103,7 +103,7 @@ describe('of r3 it finds', () => {
     ['a slow disk', member('r3', { disk: { writesMs: [18, 22, 60] } })],
     [
       'a disk that stalls',
-      member('r3', { disk: { writesMs: [900], problem: '7 of 8 writes did not end' } }),
+      member('r3', { disk: { writesMs: [900], error: '7 of 8 writes did not end' } }),
     ],
     ['a disk that is nearly full', member('r3', { disk: { freeBytes: 2 * GIB } })],
     ['few files', member('r3', { files: { max: 1_024, connectionsMax: 512 } })],
@@ -113,8 +113,14 @@ describe('of r3 it finds', () => {
     ['memory on disk', member('r3', { memory: { swappedBytes: GIB } })],
     ['a machine with too much to do', member('r3', { load: { average: 9 } })],
     ['a loop that is held up', member('r3', { load: { eventLoopLagMs: 400 } })],
-    ['a closed port between members', member('r3', { ways: [{ ...way, port: 'peer' }] as never })],
-    ['a closed port of clients', member('r3', { ways: [{ ...way, port: 'client' }] as never })],
+    [
+      'a closed port between members',
+      member('r3', { peerProbes: [{ ...way, port: 'peer' }] as never }),
+    ],
+    [
+      'a closed port of clients',
+      member('r3', { peerProbes: [{ ...way, port: 'client' }] as never }),
+    ],
     ['a clock that is off', { ...member('r3'), clock: { aheadMs: -60_000, withinMs: 2 } }],
     ['an old build', member('r3', {}, { version: '0.0.9' })],
     ['a certificate that ends', member('r3', {}, { certificateExpiresAt: NOW + 3 * day })],

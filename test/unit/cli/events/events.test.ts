@@ -19,13 +19,13 @@ const CROWD: BulkChangeEvent = {
   count: 200,
   names: ['web/a', 'web/b', 'web/c'],
   sample: 200,
-  shares: [
-    { trait: 'service', value: 'web', count: 150 },
-    { trait: 'service', value: 'api', count: 50 },
-    { trait: 'reason', value: 'expired', count: 200 },
-    { trait: 'zone', value: 'b', count: 200 },
-    { trait: 'host', value: '10.0.0.1', count: 4 },
-    { trait: 'member', value: 'r1', count: 187 },
+  commonAttributes: [
+    { name: 'service', value: 'web', count: 150 },
+    { name: 'service', value: 'api', count: 50 },
+    { name: 'reason', value: 'expired', count: 200 },
+    { name: 'zone', value: 'b', count: 200 },
+    { name: 'host', value: '10.0.0.1', count: 4 },
+    { name: 'member', value: 'r1', count: 187 },
   ],
   isPartial: false,
 };
@@ -116,7 +116,14 @@ describe('what members remember', () => {
   });
 
   it('shows who started meanwhile, and what operators did', () => {
-    const act = { revision: 7, time: NOW, action: 'drain', subject: 'web/a', who: 'ann', why: 'x' };
+    const act = {
+      revision: 7,
+      time: NOW,
+      action: 'drain',
+      subject: 'web/a',
+      actor: 'ann',
+      reason: 'x',
+    };
     const members = [seenBy('r1', NOW - 5_000), seenBy('r2', 0)];
     const acts = [{ ...act, action: 'drain' as const }, { ...act, time: 0 } as never];
     const events = mergePast({ members, acts, since: NOW - 60_000 });
@@ -160,7 +167,10 @@ describe('in words', () => {
   });
 
   it('what they have in common explains the loss when nobody else with it stayed', async () => {
-    const shares = [...CROWD.shares, { trait: 'version', value: '4', count: 200 } as const];
+    const commonAttributes = [
+      ...CROWD.commonAttributes,
+      { name: 'version', value: '4', count: 200 } as const,
+    ];
     const stays = (id: string, zone: string, createRevision = 1) => {
       return { id, zone, address: '10.0.0.9', tags: { version: '4' }, createRevision };
     };
@@ -174,8 +184,8 @@ describe('in words', () => {
       return rolls[service] as readonly Instance[];
     };
     const events = [
-      { ...CROWD, shares },
-      { ...CROWD, shares },
+      { ...CROWD, commonAttributes },
+      { ...CROWD, commonAttributes },
     ];
     const told = await tellStayed(instances, events);
     expect(describeEvent(told[0]!)).toMatchInlineSnapshot(
@@ -198,8 +208,10 @@ describe('in words', () => {
   });
 
   it('a single one is named', () => {
-    const shares = CROWD.shares.slice(2, 4).map((share) => ({ ...share, count: 1 }));
-    const one = { ...CROWD, until: NOW, count: 1, sample: 1, names: ['web/a'], shares };
+    const commonAttributes = CROWD.commonAttributes
+      .slice(2, 4)
+      .map((share) => ({ ...share, count: 1 }));
+    const one = { ...CROWD, until: NOW, count: 1, sample: 1, names: ['web/a'], commonAttributes };
     expect(describeEvent(one)).toMatchInlineSnapshot(`"web/a: zone b; expired"`);
   });
 

@@ -42,7 +42,7 @@ describe('a registration', () => {
   });
 
   it('shows DRAINING when an operator drains it', () => {
-    const by = { who: 'ann', reason: 'upgrade', until: 0, revision: asRevision(5) };
+    const by = { actor: 'ann', reason: 'upgrade', until: 0, revision: asRevision(5) };
     const answer = { takesOver: false, override: { action: 'drain', ...by } } as const;
     expect(describeAnswer(answer, SPEC, undefined)).toMatchInlineSnapshot(
       `"it would be registered; it would show DRAINING: drained by ann (upgrade)"`,

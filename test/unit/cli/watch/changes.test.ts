@@ -24,23 +24,23 @@ function made(id: string, created: number): Instance {
   return instance({ id, createRevision: revision(created), revision: revision(created) });
 }
 
-function snapshot(at: number, instances: readonly Instance[], marked = false): InstanceEvent {
-  return { type: 'snapshot', time: AT, revision: revision(at), instances, marked };
+function snapshot(at: number, instances: readonly Instance[], resync = false): InstanceEvent {
+  return { type: 'snapshot', time: AT, revision: revision(at), instances, resync };
 }
 
-function join(at: number, id: string, marked = false): InstanceEvent {
-  return { type: 'join', time: AT, revision: revision(at), instance: made(id, at), marked };
+function join(at: number, id: string, resync = false): InstanceEvent {
+  return { type: 'join', time: AT, revision: revision(at), instance: made(id, at), resync };
 }
 
-function leave(at: number, instance: Instance, marked = false): InstanceEvent {
-  return { type: 'leave', time: AT, revision: revision(at), instance, reason: 'closed', marked };
+function leave(at: number, instance: Instance, resync = false): InstanceEvent {
+  return { type: 'leave', time: AT, revision: revision(at), instance, reason: 'closed', resync };
 }
 
 type Read = InstanceList | RollcallError;
 
 async function see(events: readonly InstanceEvent[], reads: Read[] = []): Promise<string[]> {
   const roll: Roll = {
-    async *roll() {
+    async *watchInstances() {
       yield* events;
     },
     async instances() {
@@ -117,17 +117,17 @@ it('fails when it may not read', async () => {
 });
 
 it('shows the list of another cluster, whatever its revision', async () => {
-  const former = { ...snapshot(90, [made('a', 3)]), history: 'c1.1' } as InstanceEvent;
-  const other = { ...snapshot(4, [made('b', 3)], true), history: 'c2.1' } as InstanceEvent;
+  const former = { ...snapshot(90, [made('a', 3)]), clusterEpoch: 'c1.1' } as InstanceEvent;
+  const other = { ...snapshot(4, [made('b', 3)], true), clusterEpoch: 'c2.1' } as InstanceEvent;
   const seen = ['snapshot 90 [a]', 'snapshot 4 [b]', 'join 5 [b,c]'];
   expect(await see([former, other, join(5, 'c')])).toEqual(seen);
 });
 
 it('waits for servers to register with another cluster before it believes that there is nobody', async () => {
-  const former = { ...snapshot(90, [made('a', 3)]), history: 'c1.1' } as InstanceEvent;
-  const other = { ...snapshot(1, [], true), history: 'c2.1' } as InstanceEvent;
+  const former = { ...snapshot(90, [made('a', 3)]), clusterEpoch: 'c1.1' } as InstanceEvent;
+  const other = { ...snapshot(1, [], true), clusterEpoch: 'c2.1' } as InstanceEvent;
   const startedAt = virtualTime.nowMs();
-  const reads = [{ instances: [made('a', 3)], revision: 3, history: 'c2.1' }];
+  const reads = [{ instances: [made('a', 3)], revision: 3, clusterEpoch: 'c2.1' }];
   expect(await see([former, other, join(3, 'a')], reads)).toEqual([
     'snapshot 90 [a]',
     'snapshot 3 [a]',
@@ -136,9 +136,9 @@ it('waits for servers to register with another cluster before it believes that t
 });
 
 it('lets go of the former list when a cluster takes its place that nobody has written to', async () => {
-  const former = { ...snapshot(90, [made('a', 3)]), history: 'c1.1' } as InstanceEvent;
-  const untouched = { ...snapshot(0, [], true), history: 'c2.1' } as InstanceEvent;
-  const reads = [{ instances: [], revision: 0, history: 'c2.1' }];
+  const former = { ...snapshot(90, [made('a', 3)]), clusterEpoch: 'c1.1' } as InstanceEvent;
+  const untouched = { ...snapshot(0, [], true), clusterEpoch: 'c2.1' } as InstanceEvent;
+  const reads = [{ instances: [], revision: 0, clusterEpoch: 'c2.1' }];
   const seen = await see([former, untouched, join(4, 'b')], reads);
   expect(seen).toEqual(['snapshot 90 [a]', 'snapshot 0 []', 'join 4 [b]']);
 });

@@ -20,7 +20,7 @@ const LEAVE = {
     revision: asRevision(9),
     instance: GREEN,
     reason: 'expired',
-    marked: false,
+    resync: false,
   },
   instances: [BLUE],
 } as const;

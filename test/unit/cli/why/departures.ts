@@ -19,8 +19,8 @@ export function departure(fields: Partial<DepartureView> = {}): DepartureView {
     sessionTimeoutMs: 10_000,
     graceMs: 2_000,
     member: 'r2',
-    who: '',
-    why: '',
+    actor: '',
+    actorReason: '',
     ...fields,
   };
 }
@@ -30,7 +30,7 @@ export function override(fields: Partial<OverrideView> = {}): OverrideView {
     service: 'web',
     id: 'a',
     action: 'drain',
-    who: 'ann@ops1',
+    actor: 'ann@ops1',
     reason: 'new disk',
     until: NOW + 600_000,
     revision: 5400,

@@ -55,10 +55,10 @@ const REASONS: readonly Case[] = [
   ['disconnected', {}],
   ['expired', {}],
   ['deregistered', {}],
-  ['deregistered', { who: 'ann@ops1', why: 'bad build' }],
-  ['deregistered', { who: 'ann@ops1' }],
+  ['deregistered', { actor: 'ann@ops1', actorReason: 'bad build' }],
+  ['deregistered', { actor: 'ann@ops1' }],
   ['deregistered', { session: 0, member: '' }],
-  ['revoked', { who: 'ann@ops1', why: 'runaway' }],
+  ['revoked', { actor: 'ann@ops1', actorReason: 'runaway' }],
   ['restored', {}],
 ];
 
@@ -121,7 +121,7 @@ describe('an instance that left', () => {
 
   it('that registered anew itself accuses nobody', () => {
     const current = here(NOW - 500_000, 4000);
-    const left = departure({ reason: 'replaced', who: '10.0.0.5:8080' });
+    const left = departure({ reason: 'replaced', actor: '10.0.0.5:8080' });
     const lines = describeWhy(facts({ departures: [left], current }), NOW);
     expect(lines[1]).toMatchInlineSnapshot(
       `"It was replaced 3m20s ago (14:02:11), revision 5312: it registered anew from the same address and port."`,
@@ -133,7 +133,7 @@ describe('an instance that left', () => {
 
   it('with its id taken over was replaced, and its place was kept', () => {
     const current = here(NOW - 500_000, 4000);
-    const left = departure({ reason: 'replaced', who: '10.0.0.6:8080' });
+    const left = departure({ reason: 'replaced', actor: '10.0.0.6:8080' });
     const lines = describeWhy(facts({ departures: [left], current }), NOW);
     expect(lines).toMatchInlineSnapshot(`
       [
@@ -182,7 +182,7 @@ describe('an instance that left', () => {
 
 describe('a server whose token was taken away', () => {
   const entry = (subject: string, revision: number): AuditView => {
-    const by = { who: 'ann@ops1', why: '', time: NOW };
+    const by = { actor: 'ann@ops1', reason: '', time: NOW };
     return { action: 'access', subject, revision: asRevision(revision), ...by };
   };
   const made = entry('token web', 3_000);
@@ -245,10 +245,10 @@ describe('one that left with a crowd, of which no departure is recorded', () => 
     names: ['web/a'],
     sample: 200,
     isPartial: false,
-    shares: [
-      { trait: 'service', value: 'web', count: 200 },
-      { trait: 'reason', value: 'disconnected', count: 200 },
-      { trait: 'zone', value: 'b', count: 200 },
+    commonAttributes: [
+      { name: 'service', value: 'web', count: 200 },
+      { name: 'reason', value: 'disconnected', count: 200 },
+      { name: 'zone', value: 'b', count: 200 },
     ],
   };
 

@@ -27,7 +27,7 @@ describe('an ejected instance', () => {
     expect(health.stateOf('i3', 2_000)).toEqual({
       breaker: 'CLOSED',
       ejectedForMs: 29_000,
-      warmth: 1,
+      slowStartFactor: 1,
     });
     expect(health.version).toBeGreaterThan(before);
     // Rates are judged meanwhile, and find nothing.
@@ -185,8 +185,12 @@ describe('an instance that', () => {
 
   test('was never called, or is not known, is usable', () => {
     const { health } = openBook(terms, []);
-    expect([health.isUsable('nobody'), health.warmth('nobody', 0)]).toEqual([true, 1]);
-    expect(health.stateOf('nobody', 0)).toEqual({ breaker: 'CLOSED', ejectedForMs: 0, warmth: 1 });
+    expect([health.isUsable('nobody'), health.slowStartFactor('nobody', 0)]).toEqual([true, 1]);
+    expect(health.stateOf('nobody', 0)).toEqual({
+      breaker: 'CLOSED',
+      ejectedForMs: 0,
+      slowStartFactor: 1,
+    });
   });
 });
 
@@ -252,7 +256,7 @@ describe('a calm book', () => {
     const out = list.filter(({ id }) => !health.isUsable(id)).length;
     expect(out).toBe(2_000);
     health.retain([...list, instance({ id: 'new' })], 3_000);
-    expect(health.warmth('new', 3_000)).toBe(0.1);
+    expect(health.slowStartFactor('new', 3_000)).toBe(0.1);
     health.pass(1e9);
     expect(list.every(({ id }) => health.isUsable(id))).toBe(true);
   });

@@ -18,41 +18,45 @@ function opened(...list: Instance[]): Health {
 describe('slow start', () => {
   test('spares nobody that was there when the view began', () => {
     const health = opened(a, b);
-    expect([health.warmth('a', 0), health.warmth('b', 0), health.nextDueMs()]).toEqual([
-      1,
-      1,
-      Infinity,
-    ]);
+    expect([
+      health.slowStartFactor('a', 0),
+      health.slowStartFactor('b', 0),
+      health.nextDueMs(),
+    ]).toEqual([1, 1, Infinity]);
   });
 
   test('raises a newcomer from a tenth to all, and leaves the others alone', () => {
     const health = opened(a);
     health.retain([a, b], 1_000);
-    const at = [1_000, 1_999, 3_000, 6_000, 11_000, 99_000].map((ms) => health.warmth('b', ms));
+    const at = [1_000, 1_999, 3_000, 6_000, 11_000, 99_000].map((ms) =>
+      health.slowStartFactor('b', ms),
+    );
     expect(at).toEqual([0.1, 0.1, 0.2, 0.5, 1, 1]);
-    expect(health.warmth('a', 1_000)).toBe(1);
+    expect(health.slowStartFactor('a', 1_000)).toBe(1);
   });
 
   test('begins again for another server under the same id', () => {
     const health = opened(a, b, c);
     health.retain([a, successor(b), { ...c, incarnation: asRevision(9) }], 0);
-    expect(['a', 'b', 'c'].map((id) => health.warmth(id, 5_000))).toEqual([1, 0.5, 0.5]);
+    expect(['a', 'b', 'c'].map((id) => health.slowStartFactor(id, 5_000))).toEqual([1, 0.5, 0.5]);
   });
 
   test('does not begin again for a change of weight or tags', () => {
     const health = opened(a, b);
     health.retain([a, { ...b, weight: 5, revision: asRevision(9) }], 0);
-    expect(health.warmth('b', 0)).toBe(1);
+    expect(health.slowStartFactor('b', 0)).toBe(1);
   });
 
   test('holds nobody back where all are new', () => {
     const health = opened();
     health.retain([a, b], 0);
-    expect([health.warmth('a', 0), health.warmth('b', 0)]).toEqual([1, 1]);
+    expect([health.slowStartFactor('a', 0), health.slowStartFactor('b', 0)]).toEqual([1, 1]);
     health.retain([a, b, c], 5_000);
-    expect(health.warmth('c', 5_000)).toBe(1);
+    expect(health.slowStartFactor('c', 5_000)).toBe(1);
     health.pass(10_000);
-    expect([health.warmth('a', 10_000), health.warmth('c', 10_000)]).toEqual([1, 0.5]);
+    expect([health.slowStartFactor('a', 10_000), health.slowStartFactor('c', 10_000)]).toEqual([
+      1, 0.5,
+    ]);
   });
 
   test('asks for a step at times while somebody warms up, and for none after', () => {
@@ -74,7 +78,7 @@ describe('slow start', () => {
     const health = opened(a);
     health.retain([a, b], 0);
     health.retain([a], 100);
-    expect([health.warmth('b', 100), health.nextDueMs()]).toEqual([1, Infinity]);
+    expect([health.slowStartFactor('b', 100), health.nextDueMs()]).toEqual([1, Infinity]);
   });
 
   test('can be turned on and off: those that are there then are warm', () => {
@@ -86,18 +90,18 @@ describe('slow start', () => {
       limits: undefined,
     };
     health.retain([a, b], 0);
-    expect(health.warmth('b', 0)).toBe(1);
+    expect(health.slowStartFactor('b', 0)).toBe(1);
     health.retune({ ...others, slowStartMs: SLOW_START_MS }, 0);
     health.retain([a, b, c], 0);
-    expect([health.warmth('b', 0), health.warmth('c', 0)]).toEqual([1, 0.1]);
+    expect([health.slowStartFactor('b', 0), health.slowStartFactor('c', 0)]).toEqual([1, 0.1]);
     health.retune({ ...others, slowStartMs: 0 }, 0);
-    expect([health.warmth('c', 0), health.nextDueMs()]).toEqual([1, Infinity]);
+    expect([health.slowStartFactor('c', 0), health.nextDueMs()]).toEqual([1, Infinity]);
   });
 
   test('takes twenty thousand', () => {
     const many = instances(20_000);
     const health = opened(...many);
     health.retain([...many, a], 0);
-    expect([health.warmth('a', 0), health.warmth('i7', 0)]).toEqual([0.1, 1]);
+    expect([health.slowStartFactor('a', 0), health.slowStartFactor('i7', 0)]).toEqual([0.1, 1]);
   });
 });

@@ -1,6 +1,6 @@
 /** Picks on which grpc-js begins no call, and does not say so. */
 import { expect, test } from 'vitest';
-import type { Picked } from '../../../../src/client/index.js';
+import type { PickHandle } from '../../../../src/client/index.js';
 import { Unbegun } from '../../../../src/integrations/grpc/policy/picker.js';
 
 test('a pick on which no call is begun is given back after ten seconds, and no other', () => {
@@ -8,7 +8,7 @@ test('a pick on which no call is begun is given back after ten seconds, and no o
   const unbegun = new Unbegun(() => nowMs);
   const givenBack: string[] = [];
   const pick = (name: string) => {
-    const picked = { [Symbol.dispose]: () => void givenBack.push(name) } as Picked;
+    const picked = { [Symbol.dispose]: () => void givenBack.push(name) } as PickHandle;
     unbegun.add(picked);
     return picked;
   };

@@ -57,7 +57,7 @@ const text = fc.string({ unit: 'grapheme', maxLength: 60 });
 const node = fc.record({ path: text, data: fc.uint8Array({ maxLength: 300 }), stat });
 const override: fc.Arbitrary<Override> = fc.record({
   action: fc.constantFrom('drain' as const, 'deregister' as const),
-  who: text,
+  actor: text,
   reason: text,
   until: number,
   revision,

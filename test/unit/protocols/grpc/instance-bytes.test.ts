@@ -16,7 +16,7 @@ function node(id: string, zone: string, stat: Partial<NodeStat> = {}): TreeNode 
 const plainly = (of: TreeNode) => codec('Instance').encode(instanceMessage(decodeInstance(of)!));
 
 const first = { createRevision: asRevision(5), modifyRevision: asRevision(5), version: 0 };
-const override = { action: 'drain', who: 'op', reason: '', until: 0 } as const;
+const override = { action: 'drain', actor: 'op', reason: '', until: 0 } as const;
 
 test.each<[string, TreeNode]>([
   ['changed', node('a', 'y', { ...first, modifyRevision: asRevision(6), version: 1 })],

@@ -75,12 +75,12 @@ describe('frames put together by hand', () => {
 
   it('complete a snapshot with its last part only', () => {
     const node = { path: '/n', data: Buffer.alloc(600_000), stat: statFrom(undefined) };
-    const flagged = { marked: true, isForeign: false, restarted: false } as const;
+    const flagged = { resync: true, isForeign: false, restarted: false } as const;
     const base = { type: 'snapshot', watch: 1, revision, ...flagged } as const;
     const flags = (complete: boolean, count: number) =>
       snapshotBytes({ ...base, nodes: Array(count).fill(node), complete }).map((bytes) => {
         const { snapshot } = codec('WatchResponse').decode(bytes);
-        return [snapshot!.nodes.length, snapshot!.complete, snapshot!.marked];
+        return [snapshot!.nodes.length, snapshot!.complete, snapshot!.resync];
       });
     expect(flags(true, 3)).toEqual([
       [1, false, true],

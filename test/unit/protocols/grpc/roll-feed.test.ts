@@ -41,9 +41,9 @@ class Roll {
     return { type, path, revision, ordinal: 0, stat, data, cause: 'client', aclId: 0 };
   }
 
-  snapshot(marked = false): Delivery {
+  snapshot(resync = false): Delivery {
     const revision = asRevision(this.revision);
-    const flags = { complete: true, marked, isForeign: false, restarted: false };
+    const flags = { complete: true, resync, isForeign: false, restarted: false };
     return { type: 'snapshot', watch: 1, nodes: [...this.nodes.values()], revision, ...flags };
   }
 }
@@ -255,7 +255,7 @@ describe('a slow subscriber', () => {
     reader.give(eventsOf(roll.change('newer', 'change')), true);
     reader.pull();
     expect(reader.messages.map(({ kind }) => kind)).toEqual(['snapshot', 'settings', 'changes']);
-    expect(reader.messages[0]!.snapshot!.marked).toBe(true);
+    expect(reader.messages[0]!.snapshot!.resync).toBe(true);
     expect(reader.roll).toEqual(expected(roll, ''));
   });
 });

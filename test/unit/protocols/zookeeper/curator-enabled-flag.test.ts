@@ -131,7 +131,7 @@ class Rig {
     this.#watches.set(watch, path);
     if (path === WEB) this.loads++;
     const nodes = [...(path === SERVICES_ROOT ? [this.#web] : []), ...this.nodes.values()];
-    const parts = { complete: true, marked: true, isForeign: false, restarted: false };
+    const parts = { complete: true, resync: true, isForeign: false, restarted: false };
     const revision = asRevision(this.#revision);
     this.#later.push(() => this.#deliver({ type: 'snapshot', watch, nodes, revision, ...parts }));
   };

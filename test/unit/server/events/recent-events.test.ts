@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { wholeSpec } from '../../../../src/catalog/spec.js';
 import { encodeInstance } from '../../../../src/codec/instance.js';
-import type { BulkChangeEvent, Share } from '../../../../src/model/cluster-events.js';
+import type { BulkChangeEvent, CommonAttribute } from '../../../../src/model/cluster-events.js';
 import { asTerm } from '../../../../src/model/ids.js';
 import { TIMELINE_CROWDS_MAX, TIMELINE_LEAVERS_MAX } from '../../../../src/model/limits.js';
 import { Leavers, RecentEvents } from '../../../../src/server/events/recent-events.js';
@@ -42,8 +42,8 @@ class Setting {
   }
 }
 
-const shares = ({ shares: all }: BulkChangeEvent, trait: Share['trait']) =>
-  all.filter((share) => share.trait === trait).map(({ value, count }) => `${value} ${count}`);
+const shares = ({ commonAttributes: all }: BulkChangeEvent, trait: CommonAttribute['name']) =>
+  all.filter((share) => share.name === trait).map(({ value, count }) => `${value} ${count}`);
 
 test('two hundred instances of a zone that vanish are one event, which says zone and services', () => {
   const setting = new Setting();
@@ -131,7 +131,7 @@ test('neither long names nor large instances are kept or read', () => {
   setting.join('web', 'b', { version: 'v'.repeat(100_000) });
   const [joined] = setting.crowds();
   expect(joined!.count).toBe(2);
-  expect(joined!.shares.map(({ trait, value }) => `${trait} ${value}`)).toEqual([
+  expect(joined!.commonAttributes.map(({ name, value }) => `${name} ${value}`)).toEqual([
     'service web',
     'host 10.0.0.1',
     'version 7',
@@ -154,7 +154,7 @@ test('a member that starts again tells what the record still says, and that it m
 
 test('what happens in another namespace is not told in the default one', () => {
   const setting = new Setting();
-  setting.driver.ask({ kind: 'createNamespace', name: 'staging', who: 'ann', why: '' });
+  setting.driver.ask({ kind: 'createNamespace', name: 'staging', actor: 'ann', reason: '' });
   const staging = { namespace: 'staging' };
   const tell = (body: Parameters<Driver['apply']>[0]) =>
     setting.recent.applied(setting.driver.apply(body, staging), setting.driver.time);

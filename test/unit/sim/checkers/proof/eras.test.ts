@@ -48,11 +48,11 @@ it('holds a call that another cluster answered against both', () => {
 it('begins a watch anew where it is shown another history, which must say so', () => {
   const { client, seen, moves } = recorded();
   const watch = client.watch({ session: 0, path: '/a', scope: 'node', start: 'snapshot' });
-  watch.snapshot({ revision: 7, nodes: [], marked: false, history: 'old' });
+  watch.snapshot({ revision: 7, nodes: [], resync: false, clusterEpoch: 'old' });
   moves();
   // Read late, of what was told before.
   watch.events({ revision: asRevision(8), events: [] });
-  watch.snapshot({ revision: 2, nodes: [], marked: true, history: 'new' });
+  watch.snapshot({ revision: 2, nodes: [], resync: true, clusterEpoch: 'new' });
   watch.bookmark(3);
   const types = (which: 'old' | 'new') =>
     seen()[which].watches.map(({ start, items }) => [start, ...items.map(({ type }) => type)]);

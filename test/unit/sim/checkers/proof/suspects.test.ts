@@ -30,7 +30,7 @@ class Cluster {
 
   constructor(ids = ALL, settings: object = {}) {
     const data = bytes(JSON.stringify(settings));
-    this.#apply({ kind: 'setSettings', service: 'web', data, version: -1, who: '', why: '' });
+    this.#apply({ kind: 'setSettings', service: 'web', data, version: -1, actor: '', reason: '' });
     this.register(...ids).wait(TIMEOUT_MS);
   }
 

@@ -141,7 +141,7 @@ it('finds a snapshot that is not the state, or skips without a word', () => {
     items[0] = { ...(items[0] as WatchItem & { type: 'snapshot' }), nodes: [] };
   });
   expect(rulesOf(wrong)).toContain('I16 reliable');
-  const snapshot = (marked: boolean) =>
+  const snapshot = (resync: boolean) =>
     withItems((items) => {
       const nodes = (items[0] as WatchItem & { type: 'snapshot' }).nodes;
       const changed = nodes.map((node) => ({
@@ -155,7 +155,7 @@ it('finds a snapshot that is not the state, or skips without a word', () => {
         },
       }));
       const { place, atMs } = items[at(items, 4)]!;
-      const shown = { place, atMs, type: 'snapshot', revision: 4, nodes: changed, marked } as const;
+      const shown = { place, atMs, type: 'snapshot', revision: 4, nodes: changed, resync } as const;
       items.splice(at(items, 4), 1, shown);
     });
   expect(rulesOf(snapshot(true))).toEqual([]);
@@ -165,7 +165,7 @@ it('finds a snapshot that is not the state, or skips without a word', () => {
 it('finds a snapshot of before', () => {
   const bad = withItems((items) => {
     const first = items[0] as WatchItem & { type: 'snapshot' };
-    items.splice(at(items, 5) + 1, 0, { ...first, marked: true });
+    items.splice(at(items, 5) + 1, 0, { ...first, resync: true });
   });
   expect(rulesOf(bad)).toContain('I16 ordered');
 });
@@ -195,7 +195,7 @@ it('lets a watch begin anew only from a revision that the cluster had not reache
   const history = good().history();
   const beginning = (start: number, startMs: number) => {
     const [first, ...rest] = history.watches[0]!.items as [WatchItem & { type: 'snapshot' }];
-    const items = [{ ...first, marked: true }, ...rest];
+    const items = [{ ...first, resync: true }, ...rest];
     return { ...history, watches: [{ ...history.watches[0]!, start, startMs, items }] };
   };
   const { revision, appliedMs } = history.truth.entries!.at(-1)!;
