@@ -84,7 +84,7 @@ export class Entrance {
   }
 
   #note(socket: Socket, problem: string): void {
-    const why = { peer: originOf(socket), problem };
+    const why = { peer: originOf(socket), reason: problem };
     if (this.#refusals.isNews(why, this.#terms.time.nowMs()))
       this.#terms.logger.warn({ event: 'client.refused', ...why }, `refused a client: ${problem}`);
   }

@@ -4,7 +4,7 @@ import { hostOf } from '../lib/net/address.js';
 export interface Refused {
   /** HOST:PORT, or the id of a member. */
   readonly peer: string;
-  readonly problem: string;
+  readonly reason: string;
 }
 
 /** Between any two lines. */
@@ -17,12 +17,12 @@ export class RefusalLog {
   readonly #told = new Map<string, number>();
   #toldAt = Number.NEGATIVE_INFINITY;
 
-  isNews({ peer, problem }: Refused, now: number): boolean {
+  isNews({ peer, reason }: Refused, now: number): boolean {
     for (const [key, at] of this.#told) {
       if (now - at < REPEAT_MS) break;
       this.#told.delete(key);
     }
-    const key = `${hostOf(peer)} ${problem}`;
+    const key = `${hostOf(peer)} ${reason}`;
     if (now - this.#toldAt < GAP_MS || this.#told.has(key)) return false;
     this.#toldAt = now;
     this.#told.set(key, now);

@@ -137,9 +137,9 @@ export function lackNotice({ logger, metrics, clock }: LackPorts): (lack: Lack) 
   return ({ identities, why, isRefused }) => {
     metrics.lacked(isRefused);
     const who = identities.join(' ');
-    if (!refusals.isNews({ peer: who, problem: why }, clock.nowMs())) return;
+    if (!refusals.isNews({ peer: who, reason: why }, clock.nowMs())) return;
     const event = isRefused ? 'access.denied' : 'access.would_deny';
     const text = isRefused ? 'refused' : 'would be refused if rules were enforced';
-    logger.warn({ event, who, why }, `${text}: ${why}`);
+    logger.warn({ event, identities: who, reason: why }, `${text}: ${why}`);
   };
 }

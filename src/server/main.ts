@@ -472,8 +472,11 @@ function createProver(config: MemberConfig, id: MemberId): Prover {
     secret,
     tls,
     unproven: (problem) => {
-      if (told.isNews({ peer: name, problem }, performance.now()))
-        logger.warn({ event: 'peer.unauthenticated', problem }, 'a member could not prove itself');
+      if (told.isNews({ peer: name, reason: problem }, performance.now()))
+        logger.warn(
+          { event: 'peer.unauthenticated', reason: problem },
+          'a member could not prove itself',
+        );
     },
   });
 }

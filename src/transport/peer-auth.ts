@@ -405,7 +405,7 @@ function dialTls(
 interface AcceptorOptions {
   readonly source: CredentialSource;
   readonly secured: (socket: TLSSocket) => void;
-  readonly failed: (why: { readonly peer: string; readonly problem: string }) => void;
+  readonly failed: (why: { readonly peer: string; readonly reason: string }) => void;
 }
 
 export function acceptTls({ source, secured, failed }: AcceptorOptions): TlsAcceptor {
@@ -418,7 +418,7 @@ export function acceptTls({ source, secured, failed }: AcceptorOptions): TlsAcce
     secured,
     failed: (error, socket) => {
       const peer = nameOf(socket);
-      failed({ peer, problem: callerProblem(error, peer) });
+      failed({ peer, reason: callerProblem(error, peer) });
     },
   });
 }

@@ -55,7 +55,7 @@ export interface PeerCalls {
   /** `who` dialed, where members have to prove it. */
   link(socket: Socket, who?: Introduction): void;
   /** Somebody wanted to speak as a member, and is none. */
-  refused(why: { readonly peer: string; readonly problem: string }): void;
+  refused(why: { readonly peer: string; readonly reason: string }): void;
   fetchCheckpoint(call: FetchCall): void;
   meet(call: MeetCall, answer: sendUnaryData<MeetMessage>): void;
   join(call: JoinCall, answer: sendUnaryData<JoinAnswerMessage>): void;
@@ -87,7 +87,7 @@ export async function listenForPeers(listen: string, calls: PeerCalls, prover: P
     whenSpoken(socket, (by) => {
       if (by === 'link' || by === 'introduction') return calls.link(socket, who);
       if (by === 'call') return injector.injectConnection(socket);
-      calls.refused({ peer: originOf(socket), problem: 'it speaks TLS, and this member does not' });
+      calls.refused({ peer: originOf(socket), reason: 'it speaks TLS, and this member does not' });
       // It must hear that nobody speaks TLS here, in words that its TLS understands as such.
       turnAway(socket, new Uint8Array());
     });
@@ -140,7 +140,7 @@ interface EntranceOptions {
   readonly room: PeerRoom;
   /** It may speak now as if it had just connected. */
   readonly welcome: (socket: Socket, who: ProvenMember | undefined) => void;
-  readonly refused: (why: { readonly peer: string; readonly problem: string }) => void;
+  readonly refused: (why: { readonly peer: string; readonly reason: string }) => void;
 }
 
 /**
@@ -157,7 +157,7 @@ function createEntrance({ prover, room, welcome, refused }: EntranceOptions) {
       welcome(socket, who);
     } catch (error) {
       // Whoever only looked whether somebody lives here has gone without a word.
-      if (error instanceof Refusal) refused({ peer, problem: error.message });
+      if (error instanceof Refusal) refused({ peer, reason: error.message });
     }
   };
   const take = (socket: Socket, by: Opening): void => {
@@ -166,7 +166,7 @@ function createEntrance({ prover, room, welcome, refused }: EntranceOptions) {
     if (by === 'introduction') return void admit(socket);
     if (by === 'tls' || (prover.isOpen && !isEncrypted)) return welcome(socket, undefined);
     if (by === 'link') return void admit(socket);
-    refused({ peer: originOf(socket), problem: 'it called without a proof' });
+    refused({ peer: originOf(socket), reason: 'it called without a proof' });
     refusing.take(socket);
   };
   const secured = (socket: Socket): void => whenSpoken(socket, (by) => take(socket, by));

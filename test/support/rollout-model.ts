@@ -60,9 +60,9 @@ function drawService(scenario: Scenario, draw: Draw): Service {
     clientErrorRate,
   }));
   const user = { perSecond: perSecond * pick(0.001, 0.005, 0.02), newFrom: pick(...START.steps) };
-  if (scenario === '404 user') sources.push({ ...user, identityHash: 0, ms, clientErrorRate: 1 });
+  if (scenario === '404 user') sources.push({ ...user, who: 0, ms, clientErrorRate: 1 });
   if (scenario === '404 identity')
-    sources.push({ ...user, identityHash: identities, ms, clientErrorRate: 1 });
+    sources.push({ ...user, who: identities, ms, clientErrorRate: 1 });
   const isCold = scenario === 'cold start';
   return {
     scenario,

@@ -35,7 +35,7 @@ export class HostCheck {
     const problem = `the host name "${name.slice(0, NAME_LENGTH_MAX)}" is not allowed without a token: add it to --allowed-hosts on the members, use an IP address, or send a token`;
     // Prometheus and Eureka's clients show only the status code.
     const { logger, time } = this.#deps;
-    const refusal = { peer: originOf(socket), problem };
+    const refusal = { peer: originOf(socket), reason: problem };
     if (this.#refusals.isNews(refusal, time.nowMs()))
       logger.warn({ event: 'client.refused', ...refusal }, `refused a client: ${problem}`);
     return new RollcallError('DENIED', problem, { reason: 'HOST_NOT_ALLOWED' });

@@ -326,7 +326,7 @@ class IssuerKeys {
 
   #note(problem: string | undefined): void {
     const { issuer } = this.#rule;
-    const what = { event: 'access.issuer_keys_failed' as const, issuer, why: problem };
+    const what = { event: 'access.issuer_keys_failed' as const, issuer, error: problem };
     if (problem !== undefined && problem !== this.#problem)
       this.#ports.logger.warn(what, 'the keys of an issuer cannot be read: those known stay good');
     else if (problem === undefined && this.#problem !== undefined)

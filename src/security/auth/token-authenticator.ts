@@ -142,7 +142,10 @@ export class Bearers {
     const { message } = found.cause instanceof Error ? found.cause : found;
     const problem = `${what}: ${message}`.slice(0, PROBLEM_SHOWN_MAX);
     if (this.#refusals.isNews({ peer: `${address}:`, problem }, nowMs))
-      logger.warn({ event: 'access.login_failed', peer: address, problem }, 'refused a caller');
+      logger.warn(
+        { event: 'access.login_failed', peer: address, reason: problem },
+        'refused a caller',
+      );
     const waitMs = this.#patience.failed([`from ${address}`, what], nowMs) - (nowMs - fromMs);
     return waitMs <= 0
       ? found

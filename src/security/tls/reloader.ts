@@ -89,7 +89,7 @@ export class WatchedCredentials {
       for (const listener of this.#listeners) listener(this.#current);
       this.#texts = texts;
       const ends = new Date(this.#current.expiresAt).toISOString();
-      this.#terms.log.info({ ends }, 'new certificate files are in use');
+      this.#terms.log.info({ expiresAt: ends }, 'new certificate files are in use');
     }
     this.#problem = undefined;
   }
@@ -99,7 +99,7 @@ export class WatchedCredentials {
     this.#problem = problem;
     const ends = new Date(this.#current.expiresAt).toISOString();
     this.#terms.log.error(
-      { event: 'certificate.refused', problem, ends },
+      { event: 'certificate.refused', error: problem, expiresAt: ends },
       'new certificate files are not taken: the old ones stay in use',
     );
   }
@@ -114,7 +114,7 @@ export class WatchedCredentials {
     this.#remindedAt = now;
     const ends = new Date(expiresAt).toISOString();
     this.#terms.log.warn(
-      { event: 'certificate.expiring', ends },
+      { event: 'certificate.expiring', expiresAt: ends },
       'the certificate in use ends soon: replace its files, or other members will refuse this one',
     );
   }

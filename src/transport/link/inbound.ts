@@ -28,7 +28,7 @@ export interface AcceptedEvents {
   /** The hello was accepted and answered. */
   greeted(link: AcceptedLink, peer: MemberId): void;
   messages(from: MemberId, messages: readonly PeerMessage[]): void;
-  refused(why: { readonly peer: string; readonly problem: string }): void;
+  refused(why: { readonly peer: string; readonly reason: string }): void;
   /** Once, and last. */
   ended(link: AcceptedLink): void;
 }
@@ -68,7 +68,7 @@ export class AcceptedLink {
       pong: () => this.#tell(true),
       ended: ({ reason, isRefused, byPeer }) => {
         const isOurs = isRefused && !byPeer;
-        if (isOurs) events.refused({ peer: this.#peer ?? this.place, problem: reason });
+        if (isOurs) events.refused({ peer: this.#peer ?? this.place, reason });
         this.#ended();
       },
     });

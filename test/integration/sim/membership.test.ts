@@ -42,7 +42,7 @@ async function act(
   const stop = cluster.world.every(ASK_EVERY_MS, () => {
     const { leader } = cluster;
     if (leader === undefined || isDone) return;
-    ask(leader, { action, name, isDryRun: false, by: { who: '', why: '' } }, ({ code }) => {
+    ask(leader, { action, name, isDryRun: false, by: { actor: '', reason: '' } }, ({ code }) => {
       isDone ||= code === undefined;
     });
   });
@@ -164,7 +164,7 @@ test('what would cost the quorum is refused', async () => {
   let answer: MembershipAnswer | undefined;
   ask(
     leader,
-    { action: 'remove', name: other.name, isDryRun: false, by: { who: '', why: '' } },
+    { action: 'remove', name: other.name, isDryRun: false, by: { actor: '', reason: '' } },
     (told) => {
       answer = told;
     },

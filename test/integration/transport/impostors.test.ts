@@ -143,11 +143,11 @@ it('a rehearsal under another name, at the address of a dead member, ends nobody
 it('who is refused again and again is named once, and another reason at its time', async () => {
   const log = new RefusalLog();
   const times = Array.from({ length: 120 }, (_, second) => second * 1_000);
-  const told = times.filter((now) => log.isNews({ peer: `10.0.0.9:${now}`, problem: 'x' }, now));
+  const told = times.filter((now) => log.isNews({ peer: `10.0.0.9:${now}`, reason: 'x' }, now));
   expect(told).toEqual([0, 60_000]);
-  expect(log.isNews({ peer: '10.0.0.9:1', problem: 'y' }, 120_500)).toBe(true);
-  expect(log.isNews({ peer: '10.0.0.8:1', problem: 'y' }, 121_000)).toBe(false);
-  expect(log.isNews({ peer: '10.0.0.8:1', problem: 'y' }, 121_500)).toBe(true);
+  expect(log.isNews({ peer: '10.0.0.9:1', reason: 'y' }, 120_500)).toBe(true);
+  expect(log.isNews({ peer: '10.0.0.8:1', reason: 'y' }, 121_000)).toBe(false);
+  expect(log.isNews({ peer: '10.0.0.8:1', reason: 'y' }, 121_500)).toBe(true);
 });
 
 it('a stranger fills no log with its last word', async () => {

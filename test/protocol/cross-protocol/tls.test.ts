@@ -65,8 +65,7 @@ function client(endpoint: string, tls: TlsOptions | false) {
 const validTo = ({ cert }: Pair): string => new X509Certificate(cert).validTo;
 
 /** The reason in the first `client.refused` log entry. */
-const loggedRefusal = (): string =>
-  logged.find(({ event }) => event === 'client.refused')!.problem!;
+const loggedRefusal = (): string => logged.find(({ event }) => event === 'client.refused')!.reason!;
 
 const shown = ({ cert, key }: Pair): TlsOptions => ({ ca: ca.cert, certificate: cert, key });
 

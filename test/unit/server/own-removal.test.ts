@@ -8,7 +8,12 @@ test.each([0, 1])('follower %i hears that the leader was removed, as it had aske
   const { leader } = trio;
   const { name } = leader.status();
   const answers: MembershipAnswer[] = [];
-  const request = { action: 'remove', name, isDryRun: false, by: { who: '', why: '' } } as const;
+  const request = {
+    action: 'remove',
+    name,
+    isDryRun: false,
+    by: { actor: '', reason: '' },
+  } as const;
   trio.followers[i]!.parts.memberQuestions.ask(request, 0, (answer) => answers.push(answer));
   trio.pass(1_000);
   expect(answers).toEqual([expect.objectContaining({ code: undefined })]);

@@ -28,7 +28,7 @@ async function answerOf(
 }
 
 const act = (action: 'remove' | 'promote', name: string) =>
-  ({ action, name, isDryRun: false, by: { who: '', why: '' } }) as const;
+  ({ action, name, isDryRun: false, by: { actor: '', reason: '' } }) as const;
 
 function votersAt({ member }: SimMember): string {
   const { voters } = member!.core.raft.configuration;

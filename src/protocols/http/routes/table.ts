@@ -64,7 +64,7 @@ const ROLL: JsonSchema = objectOf({
   },
   revision: whole('all changes up to it are in there'),
   changed: whole('revision of the last change: ?after= waits for the next'),
-  history: text('whose revisions those are'),
+  clusterEpoch: text('whose revisions those are'),
 });
 
 const EXPLAINED: JsonSchema = objectOf({
