@@ -141,7 +141,7 @@ export class Bearers {
     const nowMs = ports.nowMs();
     const { message } = found.cause instanceof Error ? found.cause : found;
     const problem = `${what}: ${message}`.slice(0, PROBLEM_SHOWN_MAX);
-    if (this.#refusals.isNews({ peer: `${address}:`, problem }, nowMs))
+    if (this.#refusals.isNews({ peer: `${address}:`, reason: problem }, nowMs))
       logger.warn(
         { event: 'access.login_failed', peer: address, reason: problem },
         'refused a caller',

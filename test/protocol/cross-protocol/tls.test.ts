@@ -29,7 +29,7 @@ import { TestSource } from '../../support/transport/support.js';
 let member: Harness;
 let ca: Pair;
 let own: Pair;
-const logged: { readonly event?: string; readonly problem?: string }[] = [];
+const logged: { readonly event?: string; readonly reason?: string }[] = [];
 const note = (fields: object): void => void logged.push(fields);
 const logger = { debug() {}, info() {}, warn: note, error: note };
 
