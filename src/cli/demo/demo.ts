@@ -43,7 +43,7 @@ const SERVICE = 'web';
 
 interface DemoOptions {
   readonly basePort: number;
-  readonly data?: string | undefined;
+  readonly dataDir?: string | undefined;
   readonly for?: number | undefined;
   /** With the second act. */
   readonly release?: true | undefined;
@@ -55,14 +55,14 @@ export async function runDemo(options: DemoOptions): Promise<void> {
   const cluster = {
     members: MEMBERS,
     basePort: options.basePort,
-    data: options.data,
+    data: options.dataDir,
     // What ends here was killed on purpose: only what a person must see may disturb the picture.
     logLevel: 'error',
     onEvent: (name: string, what: string) => screen.event(eventLine('member', name, what)),
     onLog: (line: string) => screen.event(plainLogLine(line)),
   };
   screen.say(
-    `Rollcall demo: ${MEMBERS} members, 3 web servers, 1 caller. ${dataNote(options.data)}`,
+    `Rollcall demo: ${MEMBERS} members, 3 web servers, 1 caller. ${dataNote(options.dataDir)}`,
   );
   try {
     await withLocalCluster(cluster, stop.signal, async (run) => {
