@@ -66,10 +66,10 @@ export interface Disk {
 }
 
 export const LOG_EVENTS = {
+  'access.denied': 'Somebody lacks a grant, and was refused.',
   'access.issuer_keys_failed':
     'The keys of an issuer of JWTs cannot be read. Those known stay good.',
   'access.login_failed': 'A token or a password was shown that is worth nothing.',
-  'access.denied': 'Somebody lacks a grant, and was refused.',
   'access.would_deny': 'Somebody lacks a grant, and would be refused if rules were enforced.',
   'backup.failed': 'No backup was taken. The next is tried soon.',
   'backup.prune_failed': 'An old backup cannot be removed, and stays.',
@@ -86,26 +86,26 @@ export const LOG_EVENTS = {
   'disk.low': 'The disk of the data directory is nearly full.',
   'disk.stalled': 'A write to the log has been under way too long. The member gives up the lead.',
   'join.ambiguous': 'Members of several clusters answer a newcomer. It waits until one is left.',
+  'listener.insecure': 'Ports are open to a network without any protection.',
   'log.truncated': 'A torn end of the log, which nobody was told of, was cut off at the start.',
-  'member.superseded': 'The cluster was recovered without this member: it stops for good.',
   'member.failed': 'The member has failed and stops.',
   'member.fenced': 'What this member holds contradicts the majority. It fetches its state anew.',
   'member.forced_exit': 'It was asked twice to stop, and ended at once.',
   'member.restarted': 'It starts again in place, after it was fenced.',
+  'member.superseded': 'The cluster was recovered without this member: it stops for good.',
   'owner_token.write_failed':
     'The token in the data directory cannot be written: nobody is let in by it.',
-  'peer.up': 'Another member answers again.',
   'peer.down': 'Another member does not answer any more.',
+  'peer.misdirected': 'Messages came that were for somebody else, and were dropped.',
   'peer.refused': 'This member and another one refuse each other.',
-  'peer.slow': 'Another member takes messages too slowly: some are dropped.',
   'peer.resolve_failed': 'The name of another member cannot be resolved. Its last address is used.',
+  'peer.slow': 'Another member takes messages too slowly: some are dropped.',
   'peer.unauthenticated':
     'Another member has another join secret, and is let in while none is required.',
-  'peer.misdirected': 'Messages came that were for somebody else, and were dropped.',
-  'listener.insecure': 'Ports are open to a network without any protection.',
+  'peer.up': 'Another member answers again.',
+  'quarantine.halted': 'Too many disks were damaged: no leader can be elected.',
   'quarantine.started':
     'The disk was damaged. The member neither votes nor serves until its state is fetched anew.',
-  'quarantine.halted': 'Too many disks were damaged: no leader can be elected.',
   'state.converged': 'A majority of the members holds the same state again.',
   'state.diverged': 'The members hold different states, and no majority agrees: nothing is served.',
   'state.fetch_failed': 'Fetching the state from the leader has failed. It is tried again.',

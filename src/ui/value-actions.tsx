@@ -16,7 +16,7 @@ export const namesOf = (path: string): string[] => path.split('/').filter((name)
 const where = () => frame.value?.cluster ?? '';
 
 export const valuePath = (path: string, query: Record<string, string> = {}) =>
-  apiPath(['values', ...namesOf(path)], query);
+  apiPath(['nodes', ...namesOf(path)], query);
 
 /** As it is, or as a revision wrote it. */
 export async function bytesOf(path: string, revision?: number): Promise<ArrayBuffer> {

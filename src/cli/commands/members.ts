@@ -78,7 +78,7 @@ export function addMembers(program: Command): void {
   group.examples([
     ['', 'who leads, who votes, and how far each is behind'],
     ['remove r2 --dry-run', 'what it would do to the quorum'],
-    ['lead r3', 'before work on the machine of the leader'],
+    ['transfer-leader r3', 'before work on the machine of the leader'],
   ]);
 }
 

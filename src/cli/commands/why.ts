@@ -104,7 +104,7 @@ function whyRow(facts: WhyFacts, now: number): object {
     suspect: facts.suspect === undefined ? null : suspectRow(facts.suspect.remembered),
     override: override === undefined ? null : overrideRow(override),
     explanation: describeWhy(facts, now),
-    advice: adviceOf(facts, now) ?? null,
+    hint: adviceOf(facts, now) ?? null,
     flapping: flappingOf(departures, now) ?? null,
     departures: departures.map(timedRow),
     crowd: crowd === undefined ? null : eventRow(crowd),

@@ -269,7 +269,7 @@ const NAMES = {
   } satisfies NamesOf<api.ServiceSettingsInput>,
   audit: { ...CALL, values: true } satisfies NamesOf<api.AuditOptions>,
   purgeHistory: { ...CALL, ...BY, value: true } satisfies NamesOf<api.PurgeHistoryOptions>,
-  'limits of setQuota': { nodesMax: true, bytesMax: true },
+  'limits of setQuota': { maxNodes: true, maxBytes: true },
   override: { ...CALL, ...BY, until: true } satisfies NamesOf<api.OverrideOptions>,
   setService: { ...VERSION, ...BY },
   token: {

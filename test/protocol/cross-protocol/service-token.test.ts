@@ -141,10 +141,10 @@ test('through REST, a service token uses only its own service and configuration'
   expect(await rest('PUT', '/services/web/instances/a?ttl=10m', AT)).toBe(200);
   expect(await rest('PUT', '/services/db/instances/a?ttl=10m', AT)).toBe(403);
   expect(await rest('GET', '/services/db')).toBe(200);
-  expect(await rest('PUT', '/values/config/web/a/limits?parents=true', {})).toBe(200);
-  expect(await rest('GET', '/values/config/web/a/limits')).toBe(200);
-  expect(await rest('PUT', '/values/config/db/limits?parents=true', {})).toBe(403);
-  expect(await rest('GET', '/values/config')).toBe(403);
+  expect(await rest('PUT', '/nodes/config/web/a/limits?parents=true', {})).toBe(200);
+  expect(await rest('GET', '/nodes/config/web/a/limits')).toBe(200);
+  expect(await rest('PUT', '/nodes/config/db/limits?parents=true', {})).toBe(403);
+  expect(await rest('GET', '/nodes/config')).toBe(403);
 });
 
 test('through Consul, a service token registers only its service and reads others', async () => {

@@ -65,7 +65,7 @@ async function overGrpc(request: Request): Promise<Subscriber> {
     next: async () => {
       const { snapshot, changes } = await stream.next((it) => !!(it.snapshot ?? it.changes));
       afterRevision = (snapshot ?? changes)!.revision;
-      if (snapshot) return { marked: snapshot.resync, weights: weightsOf(snapshot.instances) };
+      if (snapshot) return { resync: snapshot.resync, weights: weightsOf(snapshot.instances) };
       const nameOf = (type: number) => Object.entries(ChangeType).find(([, n]) => n === type)![0];
       return changes!.changes.map((it) => changeText(nameOf(it.type), it.instance!, it.reason));
     },
@@ -96,7 +96,7 @@ describe.each([
     const service = `${protocol}-rollout`;
     await create(service, ['old', 'new']);
     const stream = await subscribe({ service });
-    expect(await stream.next()).toEqual({ marked: false, weights: { old: 100, new: 100 } });
+    expect(await stream.next()).toEqual({ resync: false, weights: { old: 100, new: 100 } });
     await split(service, 0);
     expect(await stream.next()).toEqual(['LEAVE new filtered']);
     await split(service, 20);
@@ -113,7 +113,7 @@ describe.each([
     const service = `${protocol}-fallback`;
     await create(service, ['old', 'new'], 0);
     const stream = await subscribe({ service });
-    expect(await stream.next()).toEqual({ marked: false, weights: { old: 100 } });
+    expect(await stream.next()).toEqual({ resync: false, weights: { old: 100 } });
     await deregister(service, 'old');
     expect(await stream.next()).toEqual(['LEAVE old deregistered', 'JOIN new 100']);
     await register(service, 'old');
@@ -124,7 +124,7 @@ describe.each([
     const service = `${protocol}-filter`;
     await create(service, ['old', 'new'], 0);
     const stream = await subscribe({ service, filter: { tags: { version: '8' } } });
-    expect(await stream.next()).toEqual({ marked: false, weights: { new: 100 } });
+    expect(await stream.next()).toEqual({ resync: false, weights: { new: 100 } });
     await create(service, ['old2', 'new2']);
     expect(await stream.next()).toEqual(['JOIN new2 100']);
   });
@@ -144,7 +144,7 @@ describe.each([
     const service = `${protocol}-zero`;
     await register(service, 'a', 0);
     const stream = await subscribe({ service });
-    expect(await stream.next()).toEqual({ marked: false, weights: { a: 1 } });
+    expect(await stream.next()).toEqual({ resync: false, weights: { a: 1 } });
     await register(service, 'b');
     expect(await stream.next()).toEqual(['CHANGE a 0', 'JOIN b 100']);
   });
@@ -155,7 +155,7 @@ describe.each([
     const { path, data } = instanceNode({ service, id: 'a' });
     await http.harness.call(Tree.Create, { path, data: Buffer.from(suspectData(data)!) });
     const stream = await subscribe({ service });
-    expect(await stream.next()).toEqual({ marked: false, weights: { a: 100 } });
+    expect(await stream.next()).toEqual({ resync: false, weights: { a: 100 } });
     await register(service, 'b');
     expect(await stream.next()).toEqual(['CHANGE a 0', 'JOIN b 100']);
   });
@@ -172,7 +172,7 @@ describe.each([
       const first = await subscribe({ service });
       await first.next();
       await split(service, to);
-      expect(await (await first.resume()).next()).toEqual({ marked: true, weights });
+      expect(await (await first.resume()).next()).toEqual({ resync: true, weights });
     },
   );
 });
@@ -183,7 +183,7 @@ describe('Subscribe', () => {
     const stream = await overGrpc({ service: 'to-zero' });
     await stream.next();
     await register('to-zero', 'a', 0);
-    expect(await stream.next()).toEqual({ marked: true, weights: { a: 1 } });
+    expect(await stream.next()).toEqual({ resync: true, weights: { a: 1 } });
   });
 
   test('sends settings and bookmarks under a split', async () => {
@@ -199,7 +199,7 @@ describe('Subscribe', () => {
   test('sends registered weights and both sides with applies_splits', async () => {
     await create('own-rule', ['old', 'new'], 0);
     const stream = await overGrpc({ service: 'own-rule', appliesSplits: true });
-    expect(await stream.next()).toEqual({ marked: false, weights: { old: 100, new: 100 } });
+    expect(await stream.next()).toEqual({ resync: false, weights: { old: 100, new: 100 } });
     await register('own-rule', 'new2', 0);
     expect(await stream.next()).toEqual(['JOIN new2 0']);
   });

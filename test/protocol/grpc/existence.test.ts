@@ -69,7 +69,7 @@ const CALLS: readonly (readonly [string, object, Asked])[] = [
   ['Tree.History', Tree.History, at],
   ['Tree.PurgeHistory', Tree.PurgeHistory, at],
   ['Tree.SetAcl', Tree.SetAcl, (name) => ({ ...at(name), acl: ACL })],
-  ['Tree.SetQuota', Tree.SetQuota, (name) => ({ ...at(name), nodesMax: 1 })],
+  ['Tree.SetQuota', Tree.SetQuota, (name) => ({ ...at(name), maxNodes: 1 })],
   [
     'Tree.Transact, by a guard',
     Tree.Transact,

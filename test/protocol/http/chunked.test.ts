@@ -74,10 +74,10 @@ test('the stream of a service without instances has no empty chunk', async () =>
 });
 
 test('a value stream is chunked', async () => {
-  await http.put('/values/flag', 'off');
+  await http.put('/nodes/flag', 'off');
   const read = open(request('/api/v1/nodes/flag'));
   await read('event: snapshot');
-  await http.put('/values/flag', 'on');
+  await http.put('/nodes/flag', 'on');
   const { head, body } = await read('event: events');
   expect(head).toMatch(CHUNKED);
   expect(decodeChunks(body)).toMatch(/event: snapshot\n.*event: events\n/s);

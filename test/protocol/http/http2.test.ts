@@ -83,7 +83,7 @@ const put = (session: ClientHttp2Session, path: string, body: string) =>
 
 test('both are spoken at one port, and say the same', async () => {
   const session = open();
-  expect(await put(session, '/values/both', 'said')).toMatchObject({ status: 200 });
+  expect(await put(session, '/nodes/both', 'said')).toMatchObject({ status: 200 });
   expect(session.alpnProtocol).toBe('h2');
   expect(await answerOf(ask(session, '/api/v1/nodes/both'))).toEqual({
     status: 200,
@@ -131,7 +131,7 @@ test.each([
   ['through a proxy', { forwarded: 'for=203.0.113.9' }],
 ])('values are not shown to whoever asks %s', async (_, headers) => {
   const session = open();
-  await put(session, '/values/h2-secret', 'x');
+  await put(session, '/nodes/h2-secret', 'x');
   const { status, text } = await answerOf(ask(session, '/api/v1/nodes/h2-secret', headers));
   expect({ status, code: JSON.parse(text).code }).toEqual({ status: 403, code: 'DENIED' });
 });
@@ -144,7 +144,7 @@ test('who names two hosts is not answered', async () => {
 
 test('what a client does not read is counted until he is gone, and the rest of his requests are answered', async () => {
   const { unread } = harness.member.service.connections;
-  await put(open(), '/values/h2-large', 'x'.repeat(1024 * 1024));
+  await put(open(), '/nodes/h2-large', 'x'.repeat(1024 * 1024));
   const session = open(address, { initialWindowSize: 100 });
   for (let i = 0; i < 5; i++) ask(session, '/api/v1/nodes/h2-large').pause();
   await until(() => unread.used > 4 * 1024 * 1024, 'bytes that nobody reads');

@@ -22,7 +22,7 @@ test('an instance is drained for a time, and undrained', async () => {
   expect(drained).toMatchObject({ status: 200, body: { revision: expect.any(Number) } });
   expect(await stateOf('web')).toEqual(['DRAINING']);
   const [{ override }] = (await http.ask('/services/web')).body.instances;
-  expect(override).toMatchObject({ action: 'drain', reason: 'new disk', who: 'ip:127.0.0.1' });
+  expect(override).toMatchObject({ action: 'drain', reason: 'new disk', actor: 'ip:127.0.0.1' });
   expect(override.until - Date.now()).toBeGreaterThan(3_500_000);
   expect((await http.delete(`${place}?reason=done`)).status).toBe(200);
   expect(await stateOf('web')).toEqual(['UP']);
@@ -56,11 +56,11 @@ test('the member says how it is, and who the others are', async () => {
 
 test('who is drained is listed, and what was done stands in the audit', async () => {
   const place = '/services/ops/instances/a/override';
-  await http.put(`${place}?who=ann`, { action: 'deregister', reason: 'broken' });
+  await http.put(`${place}?actor=ann`, { action: 'deregister', reason: 'broken' });
   const { overrides } = (await http.ask('/overrides?service=ops')).body;
-  expect(overrides).toMatchObject([{ service: 'ops', id: 'a', override: { who: 'ann' } }]);
+  expect(overrides).toMatchObject([{ service: 'ops', id: 'a', override: { actor: 'ann' } }]);
   const { entries } = (await http.ask('/audit?limit=1')).body;
-  expect(entries).toMatchObject([{ action: 'deregister', subject: 'ops/a', why: 'broken' }]);
+  expect(entries).toMatchObject([{ action: 'deregister', subject: 'ops/a', reason: 'broken' }]);
   const refused = await http.put('/services/ops/instances/a', { port: 1 });
   expect(refused).toMatchObject({ status: 403, body: { code: 'DENIED' } });
 });
@@ -104,9 +104,9 @@ test('why an instance left is said in a sentence, with what to do', async () => 
   await http.put('/services/gone/instances/a', { port: 1 });
   await http.delete('/services/gone/instances/a?reason=old');
   const { departures } = (await http.ask('/services/gone/why?id=a')).body;
-  expect(departures).toMatchObject([{ id: 'a', reason: 'deregistered', why: 'old' }]);
+  expect(departures).toMatchObject([{ id: 'a', reason: 'deregistered', actorReason: 'old' }]);
   expect(departures[0].text).toMatch(/\bold\b/);
-  expect(departures[0].advice).toMatchInlineSnapshot(
+  expect(departures[0].hint).toMatchInlineSnapshot(
     `"ask ip:127.0.0.1; see also \`rollcall events audit\`"`,
   );
 });
@@ -114,7 +114,7 @@ test('why an instance left is said in a sentence, with what to do', async () => 
 test('what has happened, who calls, and how calls go is answered', async () => {
   expect((await http.ask('/events?last=1h')).body.events.length).toBeGreaterThan(0);
   expect((await http.ask('/callers')).body).toMatchObject({ member: 'a' });
-  expect((await http.ask('/calls?service=web')).body).toMatchObject({ silent: [] });
+  expect((await http.ask('/calls?service=web')).body).toMatchObject({ unreachableMembers: [] });
 });
 
 test('a lock is shown with its holder and those who wait', async () => {

@@ -9,7 +9,7 @@ let host: string;
 beforeAll(async () => {
   http = await HttpHarness.start();
   host = new URL(http.base).host;
-  await http.put('/values/secret', 'nobody else');
+  await http.put('/nodes/secret', 'nobody else');
 });
 afterAll(() => http.stop());
 

@@ -27,7 +27,7 @@ const set = (rule: Outgoing<AccessRule>, headers = {}) => {
 };
 beforeAll(async () => {
   http = await HttpHarness.start();
-  await http.put('/values/config/limits?parents=true', '5');
+  await http.put('/nodes/config/limits?parents=true', '5');
   const other = { service: 'web', id: 'other', address: 'h', port: 1, static: true };
   await http.harness.call(services.Catalog.Register, other);
   await set({ kind: 'token', name: 'admin', roles: ['admin'], hash });
@@ -51,9 +51,9 @@ test.each<[string, string, readonly Who[], string?]>([
   ['PUT', OVERRIDE, ['admin', 'operator'], drain],
   ['DELETE', `${OVERRIDE}?reason=done`, ['admin', 'operator']],
   ['PUT', '/services/web/settings', ['admin', 'operator'], '{}'],
-  ['GET', '/values/config/limits', ['admin', 'keeper']],
-  ['GET', '/values/config/limits?history=true', ['admin', 'keeper']],
-  ['PUT', '/values/config/limits', ['admin', 'keeper'], '6'],
+  ['GET', '/nodes/config/limits', ['admin', 'keeper']],
+  ['GET', '/nodes/config/limits?history=true', ['admin', 'keeper']],
+  ['PUT', '/nodes/config/limits', ['admin', 'keeper'], '6'],
   ['GET', '/callers', ['admin']],
   ['GET', '/events', ['admin']],
   ['GET', '/status', ['admin', 'reader', 'server', 'operator', 'keeper']],

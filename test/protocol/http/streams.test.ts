@@ -31,7 +31,7 @@ test('a service is followed from who is there to who joins, changes and leaves',
   await register('web/a');
   const events = await follow('/services/web');
   const first = await events.next('snapshot');
-  expect(first!.data).toMatchObject({ instances: [{ id: 'a', state: 'UP' }], marked: false });
+  expect(first!.data).toMatchObject({ instances: [{ id: 'a', state: 'UP' }], resync: false });
   await register('web/b');
   const joined = await events.next('changes');
   expect(joined!.data.changes).toMatchObject([{ type: 'JOIN', instance: { id: 'b' } }]);
@@ -76,9 +76,9 @@ test('who comes with what is too old, or of another history, gets a marked snaps
   const { id } = (await (await follow('/services/gap')).next())!;
   const [history] = id.split(':');
   const old = await follow('/services/gap', `${history}:1`);
-  expect((await old.next())!.data).toMatchObject({ marked: true, epochChanged: false });
+  expect((await old.next())!.data).toMatchObject({ resync: true, epochChanged: false });
   const other = await follow('/services/gap', 'elsewhere.1:5');
-  expect((await other.next())!.data).toMatchObject({ marked: true, epochChanged: true });
+  expect((await other.next())!.data).toMatchObject({ resync: true, epochChanged: true });
   await expect(follow('/services/gap', 'nonsense')).rejects.toThrow(/last-event-id/);
 });
 
@@ -110,17 +110,17 @@ test('the settings of a service come with it, and when they change', async () =>
 });
 
 test('a value is followed, and all that is below it, without a gap', async () => {
-  await http.put('/values/flag', 'on');
-  const events = await follow('/values/flag');
+  await http.put('/nodes/flag', 'on');
+  const events = await follow('/nodes/flag');
   const textOf = (node: { data: string }) => Buffer.from(node.data, 'base64').toString();
   expect(textOf((await events.next('snapshot'))!.data.nodes[0].node)).toBe('on');
-  await http.put('/values/flag', 'off');
+  await http.put('/nodes/flag', 'off');
   const changed = await events.next('events');
   expect(textOf(changed!.data.events[0].node)).toBe('off');
   events.close();
-  await http.put('/values/flag', 'on again');
-  await http.put('/values/flag/deep', 'x');
-  const all = await follow('/values/flag?recursive=true', events.lastId);
+  await http.put('/nodes/flag', 'on again');
+  await http.put('/nodes/flag/deep', 'x');
+  const all = await follow('/nodes/flag?recursive=true', events.lastId);
   expect(textOf((await all.next())!.data.events[0].node)).toBe('on again');
   expect((await all.next())!.data.events[0].node.path).toBe('/flag/deep');
 });
@@ -131,11 +131,11 @@ test('who wants to follow what cannot be hears why at once', async () => {
 
 test('who may not read a value gets no stream', async () => {
   const headers = { 'x-forwarded-for': '10.1.1.1' };
-  await expect(http.follow('/values/flag', headers)).rejects.toThrow(/DENIED/);
+  await expect(http.follow('/nodes/flag', headers)).rejects.toThrow(/DENIED/);
 });
 
 test('a reader hears every few seconds that the member lives', async () => {
-  const events = await follow('/values/alive');
+  const events = await follow('/nodes/alive');
   const before = (await events.next('snapshot'))!.id;
   void events.next();
   await http.harness.time.advance(KEEP_ALIVE_MS);

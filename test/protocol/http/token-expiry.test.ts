@@ -40,7 +40,7 @@ async function nextChange(stream: Events) {
 
 test.each([
   { kind: 'instance', path: '/services/web', target: '/services/web/instances/a?ttl=10m' },
-  { kind: 'value', path: '/values/limits', target: '/values/limits' },
+  { kind: 'value', path: '/nodes/limits', target: '/nodes/limits' },
 ])(
   'the $kind stream of an expired token is closed, and that of a valid token continues',
   async ({ path, target }) => {

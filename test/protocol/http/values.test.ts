@@ -12,7 +12,7 @@ beforeAll(async () => {
 afterAll(() => http.stop());
 
 test('a value is written, read as it is, and deleted', async () => {
-  const path = '/values/config/limits';
+  const path = '/nodes/config/limits';
   expect(await http.put(path, 'max=5')).toMatchObject({ status: 409, body: { code: 'NO_PARENT' } });
   const first = await http.put(`${path}?parents=true`, 'max=5');
   expect(first).toMatchObject({ status: 200, body: { path: '/config/limits', version: 0 } });
@@ -29,31 +29,31 @@ test('a value is written, read as it is, and deleted', async () => {
 
 test('a value is any bytes, and never runs in a browser', async () => {
   const bytes = new Uint8Array([0xff, 0, 1, 0x0a]);
-  await http.ask('/values/bytes', { method: 'PUT', body: bytes });
+  await http.ask('/nodes/bytes', { method: 'PUT', body: bytes });
   const response = await fetch(`${http.base}/api/v1/nodes/bytes`);
   expect(new Uint8Array(await response.arrayBuffer())).toEqual(bytes);
   expect(response.headers.get('content-type')).toBe('application/octet-stream');
-  await http.put('/values/page', '<script>alert(1)</script>');
-  const page = await http.ask('/values/page');
+  await http.put('/nodes/page', '<script>alert(1)</script>');
+  const page = await http.ask('/nodes/page');
   expect(page.headers.get('content-type')).toBe('text/plain; charset=utf-8');
   expect(page.headers.get('x-content-type-options')).toBe('nosniff');
 });
 
 describe('whoever says what he has seen', () => {
   test('writes over that and nothing else', async () => {
-    const first = await http.put('/values/seen', '1');
+    const first = await http.put('/nodes/seen', '1');
     const seen = { 'if-match': first.headers.get('etag')! };
-    expect((await http.put('/values/seen', '2', seen)).status).toBe(200);
-    const late = await http.put('/values/seen', '3', seen);
+    expect((await http.put('/nodes/seen', '2', seen)).status).toBe(200);
+    const late = await http.put('/nodes/seen', '3', seen);
     expect(late).toMatchObject({ status: 412, body: { code: 'BAD_VERSION' } });
-    expect((await http.delete('/values/seen', seen)).status).toBe(412);
-    expect((await http.ask('/values/seen')).body).toBe('2');
+    expect((await http.delete('/nodes/seen', seen)).status).toBe(412);
+    expect((await http.ask('/nodes/seen')).body).toBe('2');
   });
 
   test('makes only what is new', async () => {
     const isNew = { 'if-none-match': '*' };
-    expect((await http.put('/values/new', '1', isNew)).status).toBe(200);
-    expect(await http.put('/values/new', '2', isNew)).toMatchObject({
+    expect((await http.put('/nodes/new', '1', isNew)).status).toBe(200);
+    expect(await http.put('/nodes/new', '2', isNew)).toMatchObject({
       status: 412,
       body: { code: 'NODE_EXISTS' },
     });
@@ -61,75 +61,75 @@ describe('whoever says what he has seen', () => {
 });
 
 test('what a value was is found with who wrote it, and why', async () => {
-  const first = await http.put('/values/past?who=ann&reason=first', 'old');
-  await http.put('/values/past', 'new');
-  const { body } = await http.ask('/values/past?history=true');
+  const first = await http.put('/nodes/past?actor=ann&reason=first', 'old');
+  await http.put('/nodes/past', 'new');
+  const { body } = await http.ask('/nodes/past?history=true');
   expect(body.values).toHaveLength(2);
   expect(body.values[1]).toMatchObject({
     revision: first.body.revision,
     reason: 'first',
-    who: expect.stringContaining('ann'),
+    actor: expect.stringContaining('ann'),
     data: Buffer.from('old').toString('base64'),
   });
-  expect((await http.ask(`/values/past?at=${first.body.revision}`)).body).toBe('old');
-  expect((await http.ask('/values/past?at=1')).status).toBe(404);
+  expect((await http.ask(`/nodes/past?at=${first.body.revision}`)).body).toBe('old');
+  expect((await http.ask('/nodes/past?at=1')).status).toBe(404);
 });
 
 test.each([
   { kind: 'single', query: '', paths: ['/single'] },
   { kind: 'recursive', query: '&recursive=true', paths: ['/tree', '/tree/a', '/tree/b'] },
 ])('a $kind DELETE records who and reason in the history of each value', async (row) => {
-  for (const path of row.paths) await http.put(`/values${path}`, 'x');
-  const deleted = await http.delete(`/values${row.paths[0]}?who=bob&reason=unused${row.query}`);
+  for (const path of row.paths) await http.put(`/nodes${path}`, 'x');
+  const deleted = await http.delete(`/nodes${row.paths[0]}?actor=bob&reason=unused${row.query}`);
   const { revision } = deleted.body;
-  const end = { revision, deleted: true, who: expect.stringContaining('bob'), reason: 'unused' };
+  const end = { revision, deleted: true, actor: expect.stringContaining('bob'), reason: 'unused' };
   for (const path of row.paths)
-    expect((await http.ask(`/values${path}?history=true`)).body.values).toMatchObject([{ end }]);
+    expect((await http.ask(`/nodes${path}?history=true`)).body.values).toMatchObject([{ end }]);
 });
 
 test('what is below a value is listed in pages, and deleted with it', async () => {
   for (const name of ['a', 'b', 'c%20d'])
-    await http.put(`/values/folder/${name}?parents=true`, name);
-  const page = await http.ask('/values/folder?list=true&limit=2');
+    await http.put(`/nodes/folder/${name}?parents=true`, name);
+  const page = await http.ask('/nodes/folder?list=true&limit=2');
   expect(page.body.nodes.map(({ path }: { path: string }) => path)).toEqual([
     '/folder/a',
     '/folder/b',
   ]);
-  const rest = await http.ask(`/values/folder?list=true&after=${page.body.nextAfter}`);
+  const rest = await http.ask(`/nodes/folder?list=true&after=${page.body.nextAfter}`);
   expect(rest.body.nodes).toMatchObject([{ path: '/folder/c d', stat: { version: 0 } }]);
-  expect((await http.ask('/values?list=true')).body.nodes.length).toBeGreaterThan(0);
-  expect((await http.delete('/values/folder')).body.code).toBe('NOT_EMPTY');
-  expect((await http.delete('/values/folder?recursive=true')).body.nodes).toBe(4);
+  expect((await http.ask('/nodes?list=true')).body.nodes.length).toBeGreaterThan(0);
+  expect((await http.delete('/nodes/folder')).body.code).toBe('NOT_EMPTY');
+  expect((await http.delete('/nodes/folder?recursive=true')).body.nodes).toBe(4);
 });
 
 test('who makes a value at the same time as others is neither refused nor lost', async () => {
   const answers = await Promise.all(
-    Array.from({ length: 20 }, (_, i) => http.put(`/values/x/y/${i % 4}?parents=true`, `${i}`)),
+    Array.from({ length: 20 }, (_, i) => http.put(`/nodes/x/y/${i % 4}?parents=true`, `${i}`)),
   );
   expect(answers.map(({ status }) => status)).toEqual(answers.map(() => 200));
-  expect((await http.ask('/values/x/y?list=true')).body.nodes).toHaveLength(4);
+  expect((await http.ask('/nodes/x/y?list=true')).body.nodes).toHaveLength(4);
 });
 
 describe('until access rules are enforced', () => {
   test('values are shown to nobody elsewhere', async () => {
-    await http.put('/values/secret', 'x');
+    await http.put('/nodes/secret', 'x');
     const headers = { 'x-forwarded-for': '10.1.1.1' };
-    const answer = await http.ask('/values/secret', { headers });
+    const answer = await http.ask('/nodes/secret', { headers });
     expect(answer).toMatchObject({ status: 403, body: { code: 'DENIED' } });
-    expect((await http.put('/values/secret', 'y', headers)).status).toBe(403);
+    expect((await http.put('/nodes/secret', 'y', headers)).status).toBe(403);
     expect((await http.ask('/services', { headers })).status).toBe(200);
   });
 });
 
 test.each([
-  ['/values/a%2Fb', ['/']],
-  ['/values/%zz', []],
-  ['/values/a//b', []],
-  ['/values/a?at=x', ['at', 'x']],
-  ['/values/a?lst=true', ['lst']],
-  ['/values/a?limit=3', ['list=true']],
-  ['/values/a?list=yes', ['list', 'yes']],
-  ['/values/a?list=true&history=true', ['list', 'history']],
+  ['/nodes/a%2Fb', ['/']],
+  ['/nodes/%zz', []],
+  ['/nodes/a//b', []],
+  ['/nodes/a?at=x', ['at', 'x']],
+  ['/nodes/a?lst=true', ['lst']],
+  ['/nodes/a?limit=3', ['list=true']],
+  ['/nodes/a?list=yes', ['list', 'yes']],
+  ['/nodes/a?list=true&history=true', ['list', 'history']],
 ])('bad input is refused by name: %s', async (path, mentions) => {
   const answer = await http.ask(path);
   expect(answer).toMatchObject({ status: 400, body: { code: 'INVALID_ARGUMENT' } });
@@ -138,12 +138,12 @@ test.each([
 });
 
 test('a value above the bound is refused, and the member reads no more of it', async () => {
-  const answer = await http.put('/values/large', 'x'.repeat(2 * 1024 * 1024));
+  const answer = await http.put('/nodes/large', 'x'.repeat(2 * 1024 * 1024));
   expect(answer).toMatchObject({ status: 413, body: { code: 'TOO_LARGE' } });
 });
 
 test('an address never leads to what is above it', async () => {
-  await http.put('/values/above/below?parents=true', 'kept');
+  await http.put('/nodes/above/below?parents=true', 'kept');
   const { hostname, port } = new URL(http.base);
   for (const name of ['..', '%2e%2e', '.%2E']) {
     // `fetch` would follow them itself.
@@ -152,7 +152,7 @@ test('an address never leads to what is above it', async () => {
     const [{ statusCode }] = await once(asked, 'response');
     expect(statusCode).toBe(400);
   }
-  expect((await http.ask('/values/above/below')).body).toBe('kept');
+  expect((await http.ask('/nodes/above/below')).body).toBe('kept');
 });
 
 test('a body that is nested without end is refused as what it is', async () => {

@@ -72,7 +72,7 @@ test('a roll is acted on one revision at a time', async () => {
     if (sizes.length === 1) void client.admin.revokeSession(other.describe().sessions[0]!.id);
     if (list.length === others) throw new Error('enough');
   };
-  await expect(run("client.roll('web')", { configure })).rejects.toThrow('enough');
+  await expect(run("client.watchInstances('web')", { configure })).rejects.toThrow('enough');
   expect(new Set(sizes)).toEqual(new Set([others + 3, others]));
   await other.close();
 });

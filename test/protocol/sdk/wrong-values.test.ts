@@ -92,7 +92,7 @@ describe('A call with a value that is none', () => {
       /until/,
       (it) => it.admin.drain('web', 'x', { until: wrong(new Date()) }),
     ],
-    ['a quota', /nodesMax/, (it) => it.admin.setQuota('/a', { maxNodes: Number.NaN })],
+    ['a quota', /maxNodes/, (it) => it.admin.setQuota('/a', { maxNodes: Number.NaN })],
     [
       'a field of settings',
       /fields\.a/,

@@ -356,7 +356,7 @@ class TwinStream implements ChannelStream {
     const below = [...cluster.nodes.keys()].filter((each) => each.startsWith(`${path}/`));
     const nodes = below.map((each) => ({ node: cluster.nodeMessage(each) }));
     const marked = afterRevision !== undefined;
-    const snapshot = { nodes, revision: cluster.revision, complete: true, marked };
+    const snapshot = { nodes, revision: cluster.revision, complete: true, resync: marked };
     return [{ watch: { id, response: { snapshot } } }];
   }
 

@@ -8,7 +8,7 @@ test('the document lists every event of the log with its meaning, and no other',
     new URL('../../../docs/operations/diagnosis.md', import.meta.url),
     'utf8',
   );
-  const rows = text.split('\n').filter((line) => /^\| `[a-z]+\.[a-z]+` \|/.test(line));
+  const rows = text.split('\n').filter((line) => /^\| `[a-z_]+\.[a-z_]+` \|/.test(line));
   expect(rows).toEqual(
     Object.entries(LOG_EVENTS).map(([name, what]) => `| \`${name}\` | ${what} |`),
   );

@@ -81,7 +81,7 @@ describe('lines of a watch', () => {
 
   it('mark a snapshot that follows a gap, and leave out the differences it replaces', () => {
     const gap = { ...base, resync: true };
-    expect(watchLine({ ...gap, type: 'snapshot', instances: [] })).toMatchObject({ marked: true });
+    expect(watchLine({ ...gap, type: 'snapshot', instances: [] })).toMatchObject({ resync: true });
     expect(watchLine({ ...gap, type: 'join', instance: instance() })).toBeUndefined();
   });
 

@@ -17,7 +17,14 @@ const session = {
   openedAt: NOW,
   member: 'r1',
 };
-const audit = { revision: 9, time: NOW, action: 'drain', subject: 'web/a', who: 'x', why: 'y' };
+const audit = {
+  revision: 9,
+  time: NOW,
+  action: 'drain',
+  subject: 'web/a',
+  actor: 'x',
+  reason: 'y',
+};
 
 it.each([
   [
@@ -29,10 +36,10 @@ it.each([
     'departure',
     timedRow(departure()),
     'service id revision time reason address port sequence createRevision incarnation session ' +
-      'sessionTimeoutMs graceMs member who why',
+      'sessionTimeoutMs graceMs member actor actorReason',
   ],
   ['override', overrideRow(override()), 'service id action who reason untilTime revision'],
-  ['act', timedRow({ ...audit, action: 'drain' }), 'revision time action subject who why'],
+  ['act', timedRow({ ...audit, action: 'drain' }), 'revision time action subject actor reason'],
   [
     'service',
     summaryRow(summary()),

@@ -110,8 +110,8 @@ test('a service that does not exist is said to begin with its first server', asy
   const { message, hint } = await readServed(client, 'shop').catch((error) => error);
   expect({ message, hint }).toMatchInlineSnapshot(`
     {
-      "message": "no service 'shop'",
       "hint": "list them with \`rollcall services\`; a new one is there once its first server has registered",
+      "message": "no service 'shop'",
     }
   `);
 });

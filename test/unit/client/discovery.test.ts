@@ -54,7 +54,7 @@ function node(id: string, state: InstanceState = 'UP'): wire.Node {
 
 function snapshot(revision: number, nodes: readonly wire.Node[]): wire.WatchResponse {
   const found = nodes.map((each) => ({ node: each, override: undefined }));
-  return { snapshot: { nodes: found, revision, complete: true, marked: false } } as never;
+  return { snapshot: { nodes: found, revision, complete: true, resync: false } } as never;
 }
 
 function event(revision: number, type: number, changed: wire.Node): wire.WatchResponse {

@@ -19,7 +19,7 @@ function events(revision: number, ...changes: readonly (readonly [string, string
 
 function snapshot(revision: number, paths: readonly string[], more: object = {}) {
   const nodes = paths.map((path) => ({ node: node(path), override: undefined }));
-  return response({ snapshot: { nodes, revision, complete: true, marked: false, ...more } });
+  return response({ snapshot: { nodes, revision, complete: true, resync: false, ...more } });
 }
 
 function response(kind: object): wire.WatchResponse {
@@ -137,7 +137,7 @@ describe('after a gap', () => {
     feed.receive(snapshot(5, []));
     feed.receive(events(20, ['created', '/s/a']));
     feed.start();
-    expect(feed.receive(snapshot(10, ['/s/old'], { marked: true }))).toEqual([]);
+    expect(feed.receive(snapshot(10, ['/s/old'], { resync: true }))).toEqual([]);
     expect(feed.receive(events(15, ['deleted', '/s/old']))).toEqual([]);
     const [shown] = feed.receive(events(20, ['created', '/s/a']));
     expect(shown).toMatchObject({ type: 'snapshot', revision: 20, nodes: [{ path: '/s/a' }] });
@@ -149,14 +149,14 @@ describe('after a gap', () => {
     feed.receive(snapshot(5, []));
     feed.confirm(20);
     feed.start();
-    feed.receive(snapshot(10, ['/s/a'], { marked: true }));
+    feed.receive(snapshot(10, ['/s/a'], { resync: true }));
     expect(feed.confirm(19)).toEqual([]);
     expect(feed.confirm(20)).toMatchObject([{ type: 'snapshot', revision: 20, resync: true }]);
   });
 });
 
 describe('from a revision that this cluster never reached', () => {
-  const foreign = { marked: true, epochChanged: true };
+  const foreign = { resync: true, epochChanged: true };
 
   test('shows what there is at once, and goes on from there', () => {
     const feed = children(1_000);

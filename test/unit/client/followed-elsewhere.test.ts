@@ -21,7 +21,7 @@ function snapshot(revision: number, path: string, data: string): wire.WatchRespo
   const stat = { ...NO_STAT, kind: EPHEMERAL, createRevision: revision, modifyRevision: revision };
   const node = { path, data: Buffer.from(data), stat, nullData: false };
   const nodes = [{ node, override: undefined }];
-  return { snapshot: { nodes, revision, complete: true, marked: false } } as never;
+  return { snapshot: { nodes, revision, complete: true, resync: false } } as never;
 }
 
 function setUp(path: string, scope: 'node' | 'children') {

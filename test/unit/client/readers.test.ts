@@ -36,7 +36,7 @@ function changed(revision: number): wire.WatchResponse {
 }
 
 function snapshot(revision: number): wire.WatchResponse {
-  return { snapshot: { nodes: [], revision, complete: true, marked: false } } as never;
+  return { snapshot: { nodes: [], revision, complete: true, resync: false } } as never;
 }
 
 /** A reader that waits, and ends when told: by what ended it, or never. */
@@ -237,11 +237,11 @@ describe('a roll', () => {
     await settle();
     const { watch, changes } = parts[0]!;
     watch.receive(snapshot(1));
-    expect((await first).value).toMatchObject({ type: 'snapshot', marked: false });
+    expect((await first).value).toMatchObject({ type: 'snapshot', resync: false });
     changes(10, 2);
     const next = events.next();
     await settle();
     watch.receive(snapshot(20));
-    expect((await next).value).toMatchObject({ type: 'snapshot', marked: true, revision: 20 });
+    expect((await next).value).toMatchObject({ type: 'snapshot', resync: true, revision: 20 });
   });
 });

@@ -33,7 +33,7 @@ test('a field that the message tells already is not repeated', () => {
   const notice = lackNotice({ logger: log, clock, metrics: { lacked: () => {} } });
   notice({ identities: who.split(' '), why, isRefused: true });
   expect(log.since(0)[0]!.text).toMatchInlineSnapshot(
-    `"refused: token:shop lacks "write /x" (who ip:10.0.0.7 token:shop)"`,
+    `"refused: token:shop lacks "write /x" (identities ip:10.0.0.7 token:shop)"`,
   );
 });
 

@@ -43,7 +43,7 @@ const change: fc.Arbitrary<CommandBody> = fc.oneof(
     .map((of) => ({ kind: 'deregister', ...of, incarnation: 0, ...BY }) as never),
   fc
     .record({ service, id, action: fc.constantFrom('drain', 'deregister', 'lift') })
-    .map((of) => ({ kind: 'setOverride', ...of, who: 'ann', reason: '', until: 0 }) as never),
+    .map((of) => ({ kind: 'setOverride', ...of, actor: 'ann', reason: '', until: 0 }) as never),
   service.map((of) => ({ kind: 'setSettings', service: of, version: -1, ...SETTINGS }) as const),
   fc.record({ path, nodes: fc.nat(6) }).map((of) => setQuota(of.path, { nodes: of.nodes })),
   path.map((at) => ({ kind: 'deleteTree', path: at }) as const),

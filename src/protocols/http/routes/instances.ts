@@ -162,7 +162,7 @@ export async function explainDepartures(c: Request, parts: Parts, query: Said): 
   const answer = await talk(c, parts, (talking) => talking.run(CATALOG.Departures, message));
   const { departures, ...rest } = toJson('DeparturesResponse', answer);
   const explained = (departures as Departed[]).map((departure) => {
-    return { ...departure, text: describeReason(departure), advice: adviseOn(departure) };
+    return { ...departure, text: describeReason(departure), hint: adviseOn(departure) };
   });
   return sendJson(c, { departures: explained, ...rest });
 }

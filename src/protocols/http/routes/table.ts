@@ -72,7 +72,7 @@ const EXPLAINED: JsonSchema = objectOf({
     type: 'array',
     items: {
       $ref: '#/components/schemas/Departure',
-      properties: { text: text('its reason in a sentence'), advice: text('what to do') },
+      properties: { text: text('its reason in a sentence'), hint: text('what to do') },
     },
     description: 'oldest first',
   },
@@ -203,7 +203,7 @@ const WRITTEN: JsonSchema = objectOf({
 const VALUES: readonly Route[] = [
   {
     verb: 'GET',
-    path: '/values/{path}',
+    path: '/nodes/{path}',
     isPrivate: true,
     summary: 'a value; ?list=true the values below it, ?history=true its earlier values',
     parameters: {
@@ -228,7 +228,7 @@ const VALUES: readonly Route[] = [
   },
   {
     verb: 'PUT',
-    path: '/values/{path}',
+    path: '/nodes/{path}',
     response: WRITTEN,
     answer: writeValue,
     body: 'bytes',
@@ -238,7 +238,7 @@ const VALUES: readonly Route[] = [
   },
   {
     verb: 'DELETE',
-    path: '/values/{path}',
+    path: '/nodes/{path}',
     response: 'DeleteResponse',
     answer: deleteValue,
     headers: OVER,

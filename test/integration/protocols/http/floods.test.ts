@@ -42,18 +42,18 @@ test('requests that a connection sends at once are done one after the other', as
     text += more;
   });
   const names = Array.from({ length: 20 }, (_, i) => `n${i}`);
-  const writes = names.map((name) => asked('PUT', '/values/turns', name));
-  socket.write([...writes, asked('GET', '/values/turns')].join(''));
+  const writes = names.map((name) => asked('PUT', '/nodes/turns', name));
+  socket.write([...writes, asked('GET', '/nodes/turns')].join(''));
   await until(() => text.endsWith('n19'), 'the last answer');
   expect(text.match(/HTTP\/1.1 200/g)).toHaveLength(21);
   expect(text.match(/"version":(\d+)/g)).toEqual(names.map((_, i) => `"version":${i}`));
 });
 
 test('who sends hundreds of requests and reads no answer is cut off', async () => {
-  await http.put('/values/large', 'x'.repeat(1024 * 1024));
+  await http.put('/nodes/large', 'x'.repeat(1024 * 1024));
   const socket = open().pause();
   const closed = new Promise((resolve) => socket.once('close', resolve));
-  socket.write(asked('GET', '/values/large').repeat(10 * HTTP_REQUESTS_AHEAD_MAX));
+  socket.write(asked('GET', '/nodes/large').repeat(10 * HTTP_REQUESTS_AHEAD_MAX));
   socket.resume();
   await closed;
   expect(socket.bytesRead).toBeLessThan(HTTP_REQUESTS_AHEAD_MAX * 1024 * 1024);
@@ -74,12 +74,12 @@ test('a thousand who come at the same moment are all answered', async () => {
 
 test('what a client does not read is counted as that of all others, and too much of it ends long answers', async () => {
   const { unread } = http.harness.member.service.connections;
-  await http.put('/values/large', 'x'.repeat(1024 * 1024));
+  await http.put('/nodes/large', 'x'.repeat(1024 * 1024));
   const socket = open().pause();
-  socket.write(asked('GET', '/values/large').repeat(20));
+  socket.write(asked('GET', '/nodes/large').repeat(20));
   await until(() => unread.used > 0, 'bytes that nobody reads');
   unread.used += unread.limit;
-  expect(await http.ask('/values/large')).toMatchObject({
+  expect(await http.ask('/nodes/large')).toMatchObject({
     status: 503,
     body: { code: 'OVERLOADED', outcome: 'not-applied' },
   });
@@ -87,7 +87,7 @@ test('what a client does not read is counted as that of all others, and too much
   unread.used -= unread.limit;
   socket.destroy();
   await until(() => unread.used === 0, 'room');
-  expect((await http.ask('/values/large')).status).toBe(200);
+  expect((await http.ask('/nodes/large')).status).toBe(200);
 });
 
 test('others have their turn between two long answers', async () => {
@@ -102,7 +102,7 @@ test('others have their turn between two long answers', async () => {
 });
 
 test('who asks for the headers of a stream alone gets them, and nothing else', async () => {
-  for (const path of ['/services/headers?watch=true', '/values/services?watch=true']) {
+  for (const path of ['/services/headers?watch=true', '/nodes/services?watch=true']) {
     const socket = open().setEncoding('utf8');
     socket.write(asked('HEAD', path));
     let text = '';
@@ -134,5 +134,5 @@ test('values that many send and never finish take no more than their room', asyn
     return text;
   });
   expect(await Promise.race(slow)).toMatch(/^HTTP\/1.1 503 .*"code":"OVERLOADED"/s);
-  expect((await http.put('/values/small', 'x')).status).toBe(200);
+  expect((await http.put('/nodes/small', 'x')).status).toBe(200);
 });

@@ -14,19 +14,19 @@ afterAll(() => http.stop());
 
 test('readers that never read hold nobody up, and are let go when they leave', async () => {
   const { connections } = http.harness.member.service;
-  await http.put('/values/busy', '');
+  await http.put('/nodes/busy', '');
   const port = Number(new URL(http.base).port);
   const sockets = Array.from({ length: 20 }, () => connectTcp(port, '127.0.0.1'));
   for (const socket of sockets) {
     socket.pause();
     socket.write('GET /api/v1/nodes/busy?watch=true HTTP/1.1\r\nhost: localhost\r\n\r\n');
   }
-  const events = await http.follow('/values/busy');
+  const events = await http.follow('/nodes/busy');
   onTestFinished(() => events.close());
   await events.next('snapshot');
   const large = 'x'.repeat(500_000);
   for (let i = 0; i < 20; i++) {
-    await http.put('/values/busy', `${i}${large}`);
+    await http.put('/nodes/busy', `${i}${large}`);
     expect((await events.next('events'))!.data.events).toHaveLength(1);
   }
   expect(connections.unread.used).toBeGreaterThan(0);
@@ -37,7 +37,7 @@ test('readers that never read hold nobody up, and are let go when they leave', a
 
 test('more services than one page names are all there', async () => {
   const names = Array.from({ length: PAGE_NODES_MAX + 1 }, (_, i) => `many-${i}`);
-  await http.put('/values/services', '');
+  await http.put('/nodes/services', '');
   const client = connect(http.harness.address);
   for (let from = 0; from < names.length; from += 200)
     await client.transact((t) => {

@@ -89,7 +89,7 @@ test('a service that nobody serves any more is a problem, until it is taken off 
   const problems = async () => (await view('now')).problems;
   await refreshUntil(harness, async () => expect(await problems()).toMatchObject([problem]));
   expect((await problems())[0]!.word).toMatchInlineSnapshot(`"NOBODY UP"`);
-  await send('DELETE', 'values/services/hello');
+  await send('DELETE', 'nodes/services/hello');
   await refreshUntil(harness, async () => expect(await problems()).toEqual([]));
 });
 
@@ -147,7 +147,7 @@ test('a search finds who is here, who has left and why, and values', async () =>
   await register('shop/till-1', { team: 'blue' });
   await register('shop/till-2');
   await send('DELETE', 'services/shop/instances/till-2');
-  await send('PUT', 'values/tills', 'two');
+  await send('PUT', 'nodes/tills', 'two');
   const { instances, gone, values } = await view('find', 'text=TILL');
   expect(instances).toEqual([{ service: 'shop', id: 'till-1' }]);
   expect(gone).toMatchObject([{ service: 'shop', id: 'till-2' }]);

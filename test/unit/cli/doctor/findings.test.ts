@@ -97,7 +97,7 @@ it('finds nothing where all is well, and says what it looked at', () => {
 });
 
 describe('of r3 it finds', () => {
-  const way = { member: 'r2', address: 'r2:8656', ms: 1, problem: 'ECONNREFUSED' };
+  const way = { member: 'r2', address: 'r2:8656', ms: 1, error: 'ECONNREFUSED' };
   const day = 86_400_000;
   const rows: [string, MemberFacts][] = [
     ['a slow disk', member('r3', { disk: { writesMs: [18, 22, 60] } })],
