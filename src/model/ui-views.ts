@@ -295,7 +295,7 @@ export interface FindView extends Framed {
 
 /** By the name under which each is asked for: GET ui/views/NAME. */
 export interface Views {
-  readonly now: NowView;
+  readonly overview: NowView;
   readonly services: ServicesView;
   readonly service: ServiceView;
   readonly values: ValuesView;

@@ -16,7 +16,7 @@ import { Notes } from './toasts.js';
 import { ValuesPage } from './values.js';
 
 const NAMES: Readonly<Record<Page, string>> = {
-  now: 'Now',
+  overview: 'Now',
   services: 'Services',
   values: 'Values',
   events: 'Events',
@@ -70,7 +70,7 @@ function showIcon(isAlarm: boolean): void {
 
 function Contents() {
   const { page, names } = place.value;
-  if (page === 'now') return <NowPage />;
+  if (page === 'overview') return <NowPage />;
   if (page === 'services' && names.length > 0)
     return <ServicePage key={names[0]} name={names[0]!} />;
   if (page === 'services') return <ServicesPage />;

@@ -12,7 +12,7 @@ import { storeSessionKey } from './session-keys.js';
 import { Sign } from './status-icons.js';
 
 const TABS: readonly (readonly [Exclude<Page, 'find'>, string])[] = [
-  ['now', 'Now'],
+  ['overview', 'Now'],
   ['services', 'Services'],
   ['values', 'Values'],
   ['events', 'Events'],
@@ -37,7 +37,7 @@ export function Bar() {
   const { cluster = '', namespace = '' } = frame.value ?? {};
   return (
     <header class="bar">
-      <a class="where" href={hrefOf('now')}>
+      <a class="where" href={hrefOf('overview')}>
         <b>{cluster || 'Rollcall'}</b>
         {namespace !== '' && (
           <span class={namespace === 'default' ? 'wide' : ''}> {namespace}</span>

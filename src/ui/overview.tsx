@@ -18,7 +18,7 @@ const SPAN_MS = 15 * 60_000;
 export const problemsSeen = signal(0);
 
 export function NowPage() {
-  const { view } = see('now', {});
+  const { view } = see('overview', {});
   const problems = view?.problemsInAll ?? 0;
   useLayoutEffect(() => {
     problemsSeen.value = problems;
@@ -54,7 +54,7 @@ export function NowPage() {
         {view.happenings.length === 0 ? (
           <p class="faint">Nothing: nobody came, nobody left, and nobody changed anything.</p>
         ) : (
-          <Happenings list={view.happenings} subject="now" />
+          <Happenings list={view.happenings} subject="overview" />
         )}
         {view.unseen !== '' && <p class="faint">{view.unseen}</p>}
       </section>

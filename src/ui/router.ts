@@ -4,7 +4,7 @@
  */
 import { computed, signal } from '@preact/signals';
 
-const PAGES = ['now', 'services', 'values', 'events', 'cluster', 'find'] as const;
+const PAGES = ['overview', 'services', 'values', 'events', 'cluster', 'find'] as const;
 export type Page = (typeof PAGES)[number];
 
 export interface Place {
@@ -14,7 +14,7 @@ export interface Place {
   readonly query: Readonly<Record<string, string>>;
 }
 
-const START: Place = { page: 'now', names: [], query: {} };
+const START: Place = { page: 'overview', names: [], query: {} };
 
 export function placeFrom(text: string): Place {
   const [path = '', query = ''] = text.split(/\?(.*)/s);

@@ -62,7 +62,7 @@ function NoneMatches({ view, find }: { readonly view: ServicesView; readonly fin
   if (view.all === 0) {
     return (
       <p class="empty">
-        <b>Nobody has called in yet.</b> <a href={hrefOf('now')}>How a server registers</a>
+        <b>Nobody has called in yet.</b> <a href={hrefOf('overview')}>How a server registers</a>
       </p>
     );
   }

@@ -75,7 +75,7 @@ test('whoever signs in sees what he asked for, and only the buttons that are his
 
 test('two clusters on one host have a sign-in each: leaving one is not leaving the other', async () => {
   const { processes, open } = rig();
-  const first = await open('now').then(({ page }) => page);
+  const first = await open('overview').then(({ page }) => page);
   const pages = [first, await first.context().newPage()];
   for (const page of pages) {
     const cluster = await TestCluster.start({ members: 1 });

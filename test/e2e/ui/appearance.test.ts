@@ -41,7 +41,7 @@ afterAll(async () => {
 });
 
 const PLACES = [
-  'now',
+  'overview',
   'services',
   'services/web?open=host2-8080',
   'services/web?tab=left',
@@ -116,7 +116,7 @@ async function withoutFrames(place: string): Promise<Page> {
 
 test('the tab shows a problem as soon as the page does', async () => {
   scene = { services: 12, isInTrouble: true };
-  const page = await withoutFrames('now');
+  const page = await withoutFrames('overview');
   expect(await page.title()).toMatch(/^\(2\) \S/);
   const icon = page.locator('link[rel=icon]');
   expect(await icon.getAttribute('href')).toBe(await icon.getAttribute('data-alarm'));

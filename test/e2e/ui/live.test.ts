@@ -9,7 +9,7 @@ const rig = pageRig();
 const SLOW_MS = 90_000;
 
 test('a fresh cluster says how to begin, and shows who does without a reload', async () => {
-  const { page } = await rig().open('now');
+  const { page } = await rig().open('overview');
   await page.getByText('Nobody has called in yet.').waitFor();
   const command = await page.locator('.start .command code').innerText();
   const [port = 0] = await freePorts(1);
@@ -30,7 +30,7 @@ test('a fresh cluster says how to begin, and shows who does without a reload', a
   const ending = page.locator('.command code', { hasText: '/services/hello' });
   const { code } = await rig().processes.run(...(await ending.innerText()).split(' ').slice(1));
   expect(code).toBe(0);
-  await page.goto(`${rig().address()}#now`);
+  await page.goto(`${rig().address()}#overview`);
   await page.getByText('Nobody has called in yet.').waitFor();
 });
 
@@ -40,7 +40,7 @@ test('who has lost a server reads it first, since when, and why', async () => {
   const killed = processes.start('register', 'web', '--port', '81', '--id', 'lost-81');
   await killed.until(({ lines }) => (lines.length > 0 ? true : undefined));
   await processes.run('services', 'set', 'web', '--expect', '3');
-  const { page } = await open('now');
+  const { page } = await open('overview');
   await page.getByText('have what they need').or(page.getByText('has what it needs')).waitFor();
   killed.kill('SIGKILL');
   const problem = page.locator('.problem', { hasText: /web\D+2\D+3/ });

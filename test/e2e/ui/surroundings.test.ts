@@ -105,7 +105,7 @@ test('a link shows the same to somebody else, and back goes back', async () => {
   await page.getByRole('button', { name: 'y1', exact: true }).waitFor({ state: 'detached' });
   await page.getByRole('button', { name: 'x2', exact: true }).click();
   await page.locator('tr.opened').waitFor();
-  const { page: other } = await open('now');
+  const { page: other } = await open('overview');
   await other.goto(page.url());
   await other.locator('tr.opened').waitFor();
   const main = (one: typeof page) => one.locator('main th[scope=row]').allInnerTexts();
@@ -117,7 +117,7 @@ test('a link shows the same to somebody else, and back goes back', async () => {
 test('times follow one switch, and copying works without a secure address', async () => {
   const { client, open } = rig();
   await client.register('timed', { port: 4_711 }, { id: 'a' });
-  const { page } = await open('now', { timezoneId: 'Asia/Kolkata' });
+  const { page } = await open('overview', { timezoneId: 'Asia/Kolkata' });
   await page.addInitScript('delete Navigator.prototype.clipboard');
   await page.goto(`${rig().address()}#services/timed?open=a`);
   await page.reload();

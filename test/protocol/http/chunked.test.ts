@@ -84,7 +84,7 @@ test('a value stream is chunked', async () => {
 });
 
 test('a stream of the web UI is chunked', async () => {
-  const { head, body } = await open(request('/ui/views/now'))('event: view');
+  const { head, body } = await open(request('/ui/views/overview'))('event: view');
   expect(head).toMatch(CHUNKED);
   expect(decodeChunks(body)).toMatch(/^event: view\n/);
 });

@@ -49,7 +49,7 @@ describe.each(['open', 'enforce'] as const)('in mode %s', (mode) => {
     ['/api/v1/services', HTTP],
     ['/api/v1/prometheus', HTTP],
     ['/metrics', HTTP],
-    ['/ui/views/now', HTTP],
+    ['/ui/views/overview', HTTP],
     ['/v1/catalog/services', CONSUL],
     ['/eureka/apps', EUREKA],
   ])('%s needs a token or a host name of the cluster', async (path, listener) => {

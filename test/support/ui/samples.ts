@@ -185,7 +185,7 @@ export function samples(scene: Scene, query: URLSearchParams): Views {
   });
   const around = frame(scene);
   return {
-    now: {
+    overview: {
       frame: around,
       problems: scene.isInTrouble
         ? [

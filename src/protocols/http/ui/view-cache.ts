@@ -29,7 +29,7 @@ import { frameOf } from './view-metadata.js';
 type Maker = (sight: Sight, query: Query) => Promise<object>;
 
 const MAKERS: { readonly [Name in keyof Views]: Maker } = {
-  now: nowView,
+  overview: nowView,
   services: servicesView,
   service: serviceView,
   values: valuesView,

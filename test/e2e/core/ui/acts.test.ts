@@ -14,7 +14,7 @@ function atNoon(): { readonly timezoneId: string } {
 test('a server is drained with a reason, and given back, by the keyboard alone', async () => {
   const { client, open } = rig();
   for (const id of ['a', 'b']) await client.register('web', { port: 80 }, { id });
-  const { page, complaints } = await open('now', atNoon());
+  const { page, complaints } = await open('overview', atNoon());
   await page.getByText('has what it needs').waitFor();
   await page.keyboard.press('/');
   await page.keyboard.type('web');
@@ -142,7 +142,7 @@ test('strangers’ text is text', async () => {
   await page.goto(`${rig().address()}#values/strange/${encodeURIComponent('%3Cb%3E')}`);
   await page.getByText('onerror=alert').waitFor();
   expect(await page.locator('main img').count()).toBe(0);
-  for (const seen of ['now', 'services', `services/${encodeURIComponent(name)}`, 'events']) {
+  for (const seen of ['overview', 'services', `services/${encodeURIComponent(name)}`, 'events']) {
     await page.goto(`${rig().address()}#${seen}`);
     await page.locator('main', { hasText: 'onerror=alert' }).waitFor();
     expect(await page.locator('img').count()).toBe(0);

@@ -81,10 +81,11 @@ function credentialsOf({ cookie, body }: Answer) {
   return { cookie: cookie.split(';')[0]!, [UI_SESSION_HEADER]: body.key as string };
 }
 
-const statusWith = async (headers: Headers) => (await ask('GET', '/ui/views/now', headers)).status;
+const statusWith = async (headers: Headers) =>
+  (await ask('GET', '/ui/views/overview', headers)).status;
 
 test('a session has the permissions of its token', async () => {
-  expect(await ask('GET', '/ui/views/now')).toMatchObject({
+  expect(await ask('GET', '/ui/views/overview')).toMatchObject({
     status: 401,
     body: { code: 'UNAUTHENTICATED' },
   });
@@ -95,7 +96,7 @@ test('a session has the permissions of its token', async () => {
   );
   expect(JSON.stringify(signed)).not.toContain(SECRET);
   const session = credentialsOf(signed);
-  const { status, body } = await ask('GET', '/ui/views/now', session);
+  const { status, body } = await ask('GET', '/ui/views/overview', session);
   expect([status, body.frame.who]).toEqual([200, 'token:ann']);
   expect(body.frame.may).toEqual({ operate: false, write: false, readValues: true });
   expect(body.unseen).toMatchInlineSnapshot(
@@ -130,7 +131,7 @@ test("another page's question is not asked in his name", async () => {
     ['PUT', { origin: 'http://evil.example' }],
   ];
   for (const [method, headers] of strangers) {
-    const path = method === 'GET' ? '/ui/views/now' : '/api/v1/nodes/x';
+    const path = method === 'GET' ? '/ui/views/overview' : '/api/v1/nodes/x';
     const { status, body } = await ask(method, path, { ...headers, ...session });
     expect([method, headers, status, body.code]).toEqual([method, headers, 401, 'UNAUTHENTICATED']);
   }
@@ -193,7 +194,7 @@ test.each(Object.keys(ENDINGS))('%s ends a session and its open streams', async 
   await setToken(name, { expiresAt });
   const session = credentialsOf(await signIn(tokenText(name, SECRET)));
   const headers = { ...session, accept: 'text/event-stream' };
-  const response = await fetch(`http://${address}/ui/views/now`, { headers });
+  const response = await fetch(`http://${address}/ui/views/overview`, { headers });
   const events = new Events(response, new AbortController());
   expect(await events.next('view')).toBeDefined();
   await ENDINGS[name]!(name, session);

@@ -28,13 +28,13 @@ test('a browser is sent to the page, and curl is told what is there', async () =
 });
 
 test('a proxy may show the page at any place, whether it takes that off or not', async () => {
-  const behind = await fetch(`${base}/tools/rollcall/ui/views/now`);
+  const behind = await fetch(`${base}/tools/rollcall/ui/views/overview`);
   expect(behind.status).toBe(200);
   expect(withoutPrefix('/a/b/ui')).toBe('/ui');
   expect(withoutPrefix('/a/b/api/v1/nodes/x/ui/y?z=/ui/')).toBe('/api/v1/nodes/x/ui/y?z=/ui/');
   expect(withoutPrefix('/api/v1/nodes/x/ui/y')).toBe('/api/v1/nodes/x/ui/y');
   expect(withoutPrefix('/metrics')).toBe('/metrics');
-  expect(withoutPrefix('/now/ui/views/now')).toBe('/ui/views/now');
+  expect(withoutPrefix('/now/ui/views/overview')).toBe('/ui/views/overview');
 });
 
 test('the page comes with the strictest policy, its parts are kept for ever, and nothing else is given away', async () => {
@@ -67,7 +67,7 @@ test('the first view says which service is short', async () => {
       body: '{"port":80}',
     });
   expect((await register('a')).status).toBe(200);
-  const look = async () => (await (await fetch(`${base}/ui/views/now`)).json()) as NowView;
+  const look = async () => (await (await fetch(`${base}/ui/views/overview`)).json()) as NowView;
   // Others may have looked a moment ago, and a view is made twice a second.
   await refreshUntil(harness, async () => expect((await look()).services).toBe(1));
   const view = await look();

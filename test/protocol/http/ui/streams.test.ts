@@ -50,7 +50,7 @@ const register = (id: string) =>
   member.put(`/services/web/instances/${id}?ttl=600s`, { port: 8080, address: '10.0.0.1' });
 
 test('all who look at the same are told the same, twice a second at most', async () => {
-  const pages = await Promise.all(Array.from({ length: 20 }, () => Page.open('now')));
+  const pages = await Promise.all(Array.from({ length: 20 }, () => Page.open('overview')));
   // The view may change while the pages open, so the comparison begins when all have the same.
   await vi.waitFor(() => {
     const latest = new Set(pages.map(({ tags }) => tags.at(-1)));
@@ -61,7 +61,7 @@ test('all who look at the same are told the same, twice a second at most', async
   for (let i = 0; i < 60; i++) await register(`i${i}`);
   await refreshUntil(member.harness, async () => {
     expect(pages[0]!.tags.length).toBeGreaterThan(1);
-    const { headers } = await fetch(`${member.base}/ui/views/now`);
+    const { headers } = await fetch(`${member.base}/ui/views/overview`);
     expect(pages.map(({ tags }) => `"${tags.at(-1)}"`)).toEqual(
       pages.map(() => headers.get('etag')),
     );

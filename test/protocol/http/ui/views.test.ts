@@ -86,7 +86,7 @@ test('a service that nobody serves any more is a problem, until it is taken off 
   await register('hello/a');
   await send('DELETE', 'services/hello/instances/a');
   const problem = { level: 'broken', cause: 'services/hello?tab=left' };
-  const problems = async () => (await view('now')).problems;
+  const problems = async () => (await view('overview')).problems;
   await refreshUntil(harness, async () => expect(await problems()).toMatchObject([problem]));
   expect((await problems())[0]!.word).toMatchInlineSnapshot(`"NOBODY UP"`);
   await send('DELETE', 'nodes/services/hello');
@@ -122,7 +122,7 @@ test('a problem leads to where its cause is seen: who drains has not left', asyn
   await send('PUT', 'services/held/settings', { fields: { expected: '2' } });
   await send('PUT', 'services/held/instances/a/override', { action: 'drain', reason: 'disk' });
   const find = async () =>
-    (await view('now')).problems.find(({ text }) =>
+    (await view('overview')).problems.find(({ text }) =>
       ['held', '0', '2'].every((v) => text.includes(v)),
     );
   await refreshUntil(harness, async () =>
@@ -134,7 +134,7 @@ test('a problem leads to where its cause is seen: who drains has not left', asyn
 });
 
 test('every view answers where there is next to nothing', async () => {
-  const now = await view('now');
+  const now = await view('overview');
   expect(now).toMatchObject({ problems: [], unseen: '', survival: expect.any(String) });
   expect(now.happenings.map(({ kind }) => kind)).toContain('left');
   expect(await view('services', 'find=wbe')).toMatchObject({ rows: [], closest: ['web'] });
@@ -168,7 +168,7 @@ test('a service that has lost somebody says so in each view, though nobody has s
   await send('PUT', 'services/losing/instances/goes?ttl=2s', said);
   const row = async () => (await view('services', 'find=losing&problems=true')).rows[0];
   await refreshUntil(harness, async () => expect(await row()).toMatchObject({ lost: 1 }));
-  const { problems } = await view('now');
+  const { problems } = await view('overview');
   const lost = problems.find(({ cause }) => cause.startsWith('services/losing'))!;
   expect([lost.word, lost.text]).toMatchInlineSnapshot(`
     [
