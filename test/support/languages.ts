@@ -168,10 +168,10 @@ export function missingForJavaWithTls(): string | undefined {
 export function buildJava(blocks: readonly Block[], folder: string): Built {
   const tls = JAVA_TLS.find(existsSync);
   if (tls !== undefined) copyFileSync(tls, join(folder, 'libnetty_tcnative.so'));
-  write(folder, 'Hold.java', programOf(blocks, 'Hold.java'));
+  write(folder, 'Register.java', programOf(blocks, 'Register.java'));
   must(commandOf(blocks, '--java_out'), { cwd: folder });
-  must(`javac -nowarn -cp ${JAVA_CLASS_PATH} Hold.java`, { cwd: folder });
-  const command = ['java', `-Djava.library.path=${folder}`, '-cp', JAVA_CLASS_PATH, 'Hold'];
+  must(`javac -nowarn -cp ${JAVA_CLASS_PATH} Register.java`, { cwd: folder });
+  const command = ['java', `-Djava.library.path=${folder}`, '-cp', JAVA_CLASS_PATH, 'Register'];
   return { command, cwd: folder };
 }
 

@@ -79,7 +79,7 @@ test('Python: a place on the roll, a list that is always current, and the tree',
   expect({ code: await tree.ended, said: tree.complaints }).toEqual({ code: 0, said: '' });
   expect(tree.lines.map((line) => line.replace(/^\d+/, 'N'))).toEqual([
     'created /jobs/job-0000000000 resize',
-    'refused BAD_VERSION FAILED_PRECONDITION',
+    'rejected BAD_VERSION FAILED_PRECONDITION',
     'N EVENT_TYPE_CREATED /jobs',
     'N EVENT_TYPE_CREATED /jobs/job-0000000000',
     'N EVENT_TYPE_CHANGED /jobs/job-0000000000',
@@ -97,8 +97,8 @@ test('Go: a place on the roll, and everybody else on it', async (context) => {
   const cluster = await TestCluster.start();
   const [first, second, third] = cluster.endpoints as [string, string, string];
   const app = run([...command, 'web', '8802', first, second, third], cwd);
-  await app.until(/^held UP http:\/\/127\.0\.0\.1:8802$/);
-  await app.until(new RegExp(`^roll \\d+ \\[${UP(8802)}\\]$`));
+  await app.until(/^registered UP http:\/\/127\.0\.0\.1:8802$/);
+  await app.until(new RegExp(`^instances \\d+ \\[${UP(8802)}\\]$`));
   await survivesTheLeader(cluster, 'go-8802', app);
 }, 120_000);
 
@@ -108,10 +108,10 @@ test('Java: a place on the roll', async (context) => {
   const { command, cwd } = buildJava(BLOCKS, folder());
   const cluster = await TestCluster.start();
   const held = run([...command, 'web', '8803', ...cluster.endpoints], cwd);
-  await held.until(/^held UP http:\/\/127\.0\.0\.1:8803$/);
+  await held.until(/^registered UP http:\/\/127\.0\.0\.1:8803$/);
   const from = held.lines.length;
   await cluster.kill('r1');
-  await held.until(/^held UP /, from);
+  await held.until(/^registered UP /, from);
 }, 120_000);
 
 function missing(context: TestContext, what: string): void {

@@ -1,5 +1,5 @@
 /**
- * Goal: what docs/guides/packages.md says is so. The packed package is installed from the registry as any other, and its
+ * Goal: what docs/guides/sdk.md says is so. The packed package is installed from the registry as any other, and its
  * programs are built and run in the projects that people have. Bundles run in a folder where nothing is beside them.
  */
 import { execFile } from 'node:child_process';
@@ -16,7 +16,7 @@ import { needs } from '../../support/needs.js';
 import { pack } from '../../support/packed.js';
 
 const run = promisify(execFile);
-const BLOCKS = blocksOf('docs/guides/packages.md');
+const BLOCKS = blocksOf('docs/guides/sdk.md');
 /** It comes with the test runner. */
 const VITE = fileURLToPath(new URL('../../../node_modules/vite/bin/vite.js', import.meta.url));
 const PACKAGES = [
@@ -46,7 +46,7 @@ beforeAll(async () => {
   const { filename } = await pack(project);
   missing = await install(project, [join(project, filename), ...PACKAGES]);
   cluster = await startTestCluster({ members: 1 });
-  for (const file of ['app.ts', 'nest.ts', 'roll.test.js'])
+  for (const file of ['app.ts', 'nest.ts', 'discovery.test.js'])
     writeFileSync(join(project, file), programOf(BLOCKS, file));
   writeFileSync(join(project, 'grpc.ts'), GRPC);
 }, INSTALL_MS);
@@ -158,7 +158,7 @@ test('ts-node runs it in a CommonJS project', async () => {
 });
 
 test('Jest loads it as it is, with a cluster of its own', async () => {
-  expect(await shell('jest --rootDir . roll.test.js')).toContain('1 passed');
+  expect(await shell('jest --rootDir . discovery.test.js')).toContain('1 passed');
 });
 
 test('a NestJS application is on the roll while it serves', async () => {

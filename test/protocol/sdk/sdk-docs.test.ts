@@ -52,8 +52,8 @@ test('a server is registered and leaves, by its port as well; callers find it an
   const port = 8_080;
   expect((await client.register('web', port)).instance.port).toBe(port);
   const caller = vi.fn(async () => new Response('hi'));
-  const { answer } = await run("client.discover('web').ready()", { fetch: caller }, ['answer']);
-  expect(await (answer as Response).text()).toBe('hi');
+  const { response } = await run("client.discover('web').ready()", { fetch: caller }, ['response']);
+  expect(await (response as Response).text()).toBe('hi');
   const tags = { v: '7' };
   await client.register('web', { port: 1, zone: 'a', tags }, { id: 'near' });
   const { near } = await run('filter: {', {}, ['near']);

@@ -41,7 +41,7 @@ test.each(ROWS)('$name is heeded from $min to $max, and not beyond', ({ name, mi
 });
 
 test('every policy stands in the table of policies', () => {
-  const [, table] = TEXT.split('## Which policy\n');
+  const [, table] = TEXT.split('## Choose a policy\n');
   const advised = [...table!.split('\n## ')[0]!.matchAll(/^\| [^|]+ \| `([\w-]+)`/gm)];
   const names = new Set(advised.map(([, name]) => name));
   expect(POLICY_NAMES.filter((name) => !names.has(name))).toEqual([]);

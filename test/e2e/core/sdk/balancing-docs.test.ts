@@ -76,7 +76,7 @@ test.each(ofKind('sh'))(
 
 /** By what only that program has, and what it prints. */
 const PRINTS = [
-  ['isPanic', /^LIVE p2c(-ewma)? calm\nw1 UP CLOSED 0 0 false 1\n$/],
+  ['isPanic', /^LIVE p2c(-ewma)? normal\nw1 UP CLOSED 0 0 false 1\n$/],
   ['instrument(', /^rollcall_client_requests_total\{service="web",result="ok"\} 1\n$/],
   ['', /^hello from web\n$/],
 ] as const;
