@@ -43,7 +43,7 @@ export interface ClientOptions {
   readonly insecure?: boolean | undefined;
   /**
    * Folder for the last known instances of each discovered service, so that this process can start while no member
-   * answers: `docs/guides/static-stability.md`. Use one folder for each cluster. Default: none.
+   * answers: `docs/guides/balancing.md`. Use one folder for each cluster. Default: none.
    */
   readonly cacheDir?: string | undefined;
   /** Told of trouble in the background. Default: none. */
