@@ -52,7 +52,9 @@ test('a server is registered and leaves, by its port as well; callers find it an
   const port = 8_080;
   expect((await client.register('web', port)).instance.port).toBe(port);
   const caller = vi.fn(async () => new Response('hi'));
-  const { response } = await run("client.discover('web').ready()", { fetch: caller }, ['response']);
+  const { response } = await run('const response = await web.run(', { fetch: caller }, [
+    'response',
+  ]);
   expect(await (response as Response).text()).toBe('hi');
   const tags = { v: '7' };
   await client.register('web', { port: 1, zone: 'a', tags }, { id: 'near' });
