@@ -371,7 +371,7 @@ describe('services and sessions', () => {
 
   it('what was done stands in the audit, newest first', async () => {
     const { out } = await run('events', 'audit', '-o', 'json');
-    const acts = (JSON.parse(out) as { action: string; why: string }[]).reverse();
+    const acts = (JSON.parse(out) as { action: string; reason: string }[]).reverse();
     expect(acts.map(({ action }) => action)).toEqual([
       'deregister',
       'undrain',
@@ -386,7 +386,7 @@ describe('services and sessions', () => {
       'undrain',
       ...Array.from({ length: 5 }, () => 'settings'),
     ]);
-    expect(acts[0]!.why).toBe('bad build');
+    expect(acts[0]!.reason).toBe('bad build');
     expect(await lines('events', 'audit', '--limit', '1')).toHaveLength(2);
   });
 });

@@ -101,7 +101,7 @@ test('whoever may only register holds his place, and hears who takes it', async 
   await until(() => first.said.length > 1, 'it hears that it is to drain');
   const second = hold({ id: 'a', port: 2, takeover: true });
   await until(
-    () => first.said.at(-1)!.hold === RegistrationStatus.REPLACED,
+    () => first.said.at(-1)!.status === RegistrationStatus.REPLACED,
     'it hears that it was replaced',
   );
   expect(first.said.at(-1)).toMatchObject({ instance: { address: '10.0.0.1', port: 2 } });
