@@ -13,13 +13,13 @@ interface Allowed {
 
 export const ALLOWED: readonly Allowed[] = [
   {
-    name: 'impossible paths',
+    name: 'invalid paths',
     covers: ({ place, expected, found }, ask) =>
       isImpossible(pathAt(place, ask), ask) &&
       (!isChange(ask) || (isRefusal(expected) && isRefusal(found))),
   },
   {
-    name: 'nonsense in a transaction',
+    name: 'invalid operations in a transaction',
     covers: ({ place, expectedEntry }, ask) =>
       ask.op === 'multi' &&
       /^body\.(error|result)$/.test(place) &&
@@ -27,13 +27,13 @@ export const ALLOWED: readonly Allowed[] = [
       expectedEntry.kind === MARSHALLING_ERROR,
   },
   {
-    name: 'nodes from the start',
+    name: 'built-in nodes',
     covers: ({ place }, ask) =>
       pathAt(place, ask)?.startsWith('/zookeeper') === true &&
       /\.(c|m|p)zxid|\.(c|m)time|\.(c|a)version/.test(place),
   },
   {
-    name: 'counts of what may not be read',
+    name: 'counts of unreadable nodes',
     covers: ({ place, expected, found }, ask) =>
       ask.op === 'getAllChildrenNumber' &&
       place === 'body.result' &&
@@ -42,7 +42,7 @@ export const ALLOWED: readonly Allowed[] = [
       found < expected,
   },
   {
-    name: 'existence of what may not be read',
+    name: 'existence of unreadable nodes',
     covers: ({ place, expectedEntry }, ask) =>
       opcodeOf(ask) === OPCODES.exists &&
       place.startsWith('body.') &&
@@ -50,7 +50,7 @@ export const ALLOWED: readonly Allowed[] = [
       expectedEntry.kind === NO_AUTH,
   },
   {
-    name: 'stats of what a transaction creates',
+    name: 'create2 in a transaction',
     covers: ({ place }, ask) => {
       const part = /^body\.result\.(\d+)\.(type|body)$/.exec(place)?.[1];
       return ask.op === 'multi' && part !== undefined && ask.parts[Number(part)]?.op === 'create2';
@@ -61,7 +61,7 @@ export const ALLOWED: readonly Allowed[] = [
     covers: ({ place }, ask) => opcodeOf(ask) === OPCODES.ping && place === 'zxid',
   },
   {
-    name: 'watches of others',
+    name: 'watches of other clients',
     covers: ({ place, expected, found }, ask) =>
       opcodeOf(ask) === OPCODES.checkWatches &&
       place === 'body.error' &&

@@ -40,14 +40,14 @@ export const AVOIDED: readonly Avoided[] = [
     ],
   },
   {
-    name: 'two kinds of watches at one path',
+    name: 'two watch types on one path',
     steps: [
       ask(0, { op: 'addWatch', path: '~', mode: 0 }, { op: 'exists', path: '~', watch: true }),
       ask(0, set, set),
     ],
   },
   {
-    name: 'watches that could not be told',
+    name: 'unreadable watch events',
     steps: [
       ask(0, { op: 'exists', path: '~/s', watch: true }),
       ask(1, create('~/s', [ALICE])),
@@ -56,11 +56,11 @@ export const AVOIDED: readonly Avoided[] = [
     ],
   },
   {
-    name: 'watches where nothing may be read',
+    name: 'watches on unreadable nodes',
     steps: [ask(0, create('~/s', [ALICE]), { op: 'addWatch', path: '~/s', mode: 0 })],
   },
   {
-    name: 'permissions that mean nothing',
+    name: 'unknown permission bits',
     steps: [ask(0, create('~/a', [{ ...OPEN[0]!, perms: 255 }]))],
   },
 ];
