@@ -1,11 +1,11 @@
-# Who hears of what: by the grade that each alarm has from cluster/prometheus/rollcall.rules.yaml.
-# Write your own addresses where `example` stands, and the secrets into the files that are named.
+# Routes alerts by the severity that cluster/prometheus/rollcall.rules.yaml assigns. Replace the
+# `example` addresses with your own, and store the secrets in the files named below.
 global:
   smtp_smarthost: mail.example.com:587
   smtp_from: rollcall@example.com
   smtp_auth_username: rollcall@example.com
   smtp_auth_password_file: /etc/alertmanager/secrets/smtp-password
-  # https://hooks.slack.com/services/…
+  # This file contains the webhook URL: https://hooks.slack.com/services/…
   slack_api_url_file: /etc/alertmanager/secrets/slack-url
 
 route:
@@ -15,7 +15,7 @@ route:
   group_interval: 1m
   repeat_interval: 1d
   routes:
-    # A page repeats until somebody has taken it; a pager service stops that by itself.
+    # A page repeats until it is acknowledged. The paging service suppresses repeats after that.
     - matchers: [severity = page]
       receiver: pager
       group_wait: 0s
@@ -24,14 +24,15 @@ route:
       receiver: desk
     - matchers: [severity = info]
       receiver: board
-    # Whoever is called must raise the alarm when no call comes: healthchecks.io, Dead Man's Snitch, a cron job elsewhere.
+    # The receiver must alert when notifications stop. Use healthchecks.io, Dead Man's Snitch or an
+    # external cron job.
     - matchers: [severity = watchdog]
       receiver: heartbeat
       group_wait: 0s
       group_interval: 1m
       repeat_interval: 1m
 
-# What follows from a larger trouble is not told beside it.
+# Suppresses alerts that are symptoms of a more severe alert.
 inhibit_rules:
   - source_matchers: [alertname = RollcallNoQuorum]
     target_matchers: [alertname =~ "Rollcall.+", severity =~ "ticket|info"]
@@ -46,13 +47,13 @@ receivers:
       - url: https://pager.example.com/rollcall
     slack_configs:
       - &slack
-        channel: '#alarms'
+        channel: '#alerts'
         send_resolved: true
-        title: '{{ if eq .Status "resolved" }}Over: {{ end }}{{ (index .Alerts 0).Annotations.summary }}'
+        title: '{{ if eq .Status "resolved" }}Resolved: {{ end }}{{ (index .Alerts 0).Annotations.summary }}'
         text: |-
           {{ range .Alerts }}{{ .Annotations.description }}
-          *Does it hurt users?* {{ .Annotations.hurts_users }}
-          *Must somebody act now?* {{ .Annotations.act_now }}
+          *Are users affected?* {{ .Annotations.hurts_users }}
+          *Is immediate action required?* {{ .Annotations.act_now }}
           *First step:* {{ .Annotations.first_step }}
           {{ .Annotations.runbook }}
           {{ end }}
@@ -61,14 +62,14 @@ receivers:
       - to: operators@example.com
         send_resolved: true
         headers:
-          Subject: '{{ if eq .Status "resolved" }}Over: {{ end }}{{ (index .Alerts 0).Annotations.summary }}'
+          Subject: '{{ if eq .Status "resolved" }}Resolved: {{ end }}{{ (index .Alerts 0).Annotations.summary }}'
         text: |-
           {{ range .Alerts }}{{ .Annotations.description }}
 
-          Does it hurt users? {{ .Annotations.hurts_users }}
-          Must somebody act now? {{ .Annotations.act_now }}
+          Are users affected? {{ .Annotations.hurts_users }}
+          Is immediate action required? {{ .Annotations.act_now }}
           First step: {{ .Annotations.first_step }}
-          More: {{ .Annotations.runbook }}
+          Runbook: {{ .Annotations.runbook }}
 
           {{ end }}
   - name: board

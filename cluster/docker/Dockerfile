@@ -1,12 +1,12 @@
-# In the folder of the repository:
+# Build from the repository root:
 #   node scripts/setup.mjs && npm pack && docker build -t rollcall:0.1.0 -f cluster/docker/Dockerfile .
 FROM node:24-bookworm-slim AS package
 COPY rollcall-*.tgz /tmp/
-# Of what is compiled, only what runs on Linux.
+# Keeps only the native binaries for Linux.
 RUN npm install --global --prefix /rollcall /tmp/rollcall-*.tgz \
  && find /rollcall -path '*/prebuilds/*' -prune ! -name 'linux-*' -exec rm -r {} +
 
-# Without npm, which no member needs; with a shell, which operators do.
+# The runtime image omits npm, which members do not need, and keeps a shell for operators.
 FROM debian:bookworm-slim
 RUN apt-get update \
  && apt-get install --yes --no-install-recommends ca-certificates tini \
@@ -22,10 +22,10 @@ USER 10001:10001
 VOLUME /var/lib/rollcall
 EXPOSE 8655 8656 8657
 
-# Whether the process answers, not whether it has a majority: starting it again would not bring one.
+# Checks liveness only, because restarting a member cannot restore a quorum.
 HEALTHCHECK --interval=30s --timeout=5s --start-period=1m \
   CMD ["node", "-e", "fetch(`http://${process.env.ROLLCALL_LISTEN ?? '127.0.0.1'}:8657/livez`).then(({ ok }) => process.exit(ok ? 0 : 1))"]
 
-# As process 1 it passes signals on, and clears away ended processes that commands in this container leave behind.
+# tini runs as PID 1 to forward signals and reap zombies left by commands run in the container.
 ENTRYPOINT ["tini", "--"]
 CMD ["rollcall", "serve"]

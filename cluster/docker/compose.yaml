@@ -1,29 +1,30 @@
-# Three members on one machine, and all that watches them: docker compose -f cluster/docker/compose.yaml up
-# It outlives a member that fails, and no machine that does. README.md beside this file says more.
+# Runs three members and their monitoring on one machine:
+#   docker compose -f cluster/docker/compose.yaml up
+# The cluster tolerates the failure of a member, but not of the machine. See README.md.
 name: rollcall
 
 x-member: &member
   image: rollcall:0.1.0
   build: { context: ../.., dockerfile: cluster/docker/Dockerfile }
   restart: unless-stopped
-  # All of them by one name, for Prometheus.
+  # One DNS name that resolves to all members, for Prometheus.
   networks: { default: { aliases: [members] } }
   stop_grace_period: 30s
   read_only: true
   cap_drop: [ALL]
   security_opt: ['no-new-privileges:true']
-  # A descriptor for each client, and some for the disk and other members.
+  # One file descriptor per client, plus some for data files and peers.
   ulimits: { nofile: 65536 }
 
 x-environment: &environment
   ROLLCALL_INITIAL_MEMBERS: r1=r1:8656,r2=r2:8656,r3=r3:8656
-  # Brings back a member that lost its volume.
+  # Lets a member rejoin after it loses its volume.
   ROLLCALL_JOIN: r1:8656,r2:8656,r3:8656
-  # Only containers of this network reach the members, and each of them may do everything.
+  # Only containers on this network can reach the members, and all of them have full access.
   ROLLCALL_INSECURE: 'true'
   # The alias under which Prometheus calls the HTTP API.
   ROLLCALL_ALLOWED_HOSTS: members
-  # One each hour. All members may use the same folder.
+  # Enables hourly backups. All members can share the directory.
   ROLLCALL_BACKUP_DIR: /var/backups/rollcall
 
 services:
@@ -65,7 +66,7 @@ services:
     image: grafana/grafana:12.4.0
     restart: unless-stopped
     ports: ['127.0.0.1:3000:3000']
-    # Whoever reaches this machine's own port 3000 may look.
+    # Allows anonymous viewing. Port 3000 is reachable only from this machine.
     environment: { GF_AUTH_ANONYMOUS_ENABLED: 'true' }
     volumes:
       - ../grafana/provisioning:/etc/grafana/provisioning:ro

@@ -1,13 +1,14 @@
-# For your own deployments, no part of the cluster: a pod that shows Rollcall the token of its service account.
-# Once in its namespace: kubectl create configmap rollcall-ca --from-file=ca.crt
-# kubectl patch deployment web --patch-file client.yaml
+# A patch for your own Deployments that authenticates pods to Rollcall with their service account
+# token. Create the ConfigMap once per namespace, then apply the patch:
+#   kubectl create configmap rollcall-ca --from-file=ca.crt
+#   kubectl patch deployment web --patch-file client.yaml
 spec:
   template:
     spec:
       containers:
         - name: web
           env:
-            # In another namespace than the members': rollcall.NAMESPACE:8655, with theirs.
+            # If the members run in another namespace, use rollcall.NAMESPACE:8655.
             - name: ROLLCALL_ENDPOINTS
               value: rollcall:8655
             - name: ROLLCALL_CA

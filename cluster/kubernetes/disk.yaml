@@ -1,5 +1,6 @@
-# The disk of a member that does not run, to recover or to restore a cluster on it: see docs/operations/runbook.md.
-# kubectl scale statefulset rollcall --replicas 0 && kubectl apply -f disk.yaml
+# A maintenance pod that mounts the volume of a stopped member, for a recovery or a restore. See
+# docs/operations/runbook.md.
+#   kubectl scale statefulset rollcall --replicas 0 && kubectl apply -f disk.yaml
 apiVersion: v1
 kind: Pod
 metadata:
@@ -17,7 +18,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: rollcall
-      # That of the members.
+      # Use the same image as the members.
       image: rollcall:0.1.0
       args: [sleep, infinity]
       securityContext:
@@ -31,5 +32,5 @@ spec:
   volumes:
     - name: data
       persistentVolumeClaim:
-        # Whose disk it is.
+        # Set this to the claim of the member's volume.
         claimName: data-rollcall-0

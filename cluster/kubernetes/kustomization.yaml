@@ -1,17 +1,17 @@
-# With certificates that were made in this folder: see ../README.md.
+# Deploys the members with certificates created in this directory. See ../README.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 
 resources:
   - base
 
-# How many members: see "More members, or fewer" in ../README.md. Say it here, never by `kubectl scale`: the next apply would take
-# back what that did, and voters with it.
+# The number of members; see "Add or remove members" in ../README.md. Do not use `kubectl scale`,
+# because the next apply would revert the change and remove voters.
 replicas:
   - name: rollcall
     count: 3
 
-# One for all pods.
+# One certificate for all pods.
 secretGenerator:
   - name: rollcall-certificate
     files:
@@ -19,8 +19,8 @@ secretGenerator:
       - certs/any.crt
       - certs/any.key
     options:
-      # Members take new files while they run; another name would start them again.
+      # Members reload changed files. A new Secret name would restart the pods.
       disableNameSuffixHash: true
-      # By this it can be renewed alone.
+      # Lets you apply only the certificate when you renew it.
       labels:
         app.kubernetes.io/component: certificate

@@ -1,15 +1,16 @@
-# The OpenTelemetry collector reads the members' metrics and gives them to CloudWatch, which takes OTLP. It needs a build with
-# the parts named here, as `otelcol-contrib` is, AWS_REGION, and credentials that may send metrics there.
+# Configures the OpenTelemetry Collector to scrape the members and export their metrics to
+# CloudWatch over OTLP. It requires a distribution with these components, such as `otelcol-contrib`,
+# AWS_REGION, and credentials that can publish metrics.
 receivers:
   prometheus:
     config:
       scrape_configs:
         - job_name: rollcall
-          # As fine as CloudWatch shows it, and each point costs.
+          # Matches CloudWatch's resolution. Each additional data point is billed.
           scrape_interval: 60s
           static_configs:
             - targets: [r1:8657, r2:8657, r3:8657]
-          # What the alarms need. CloudWatch bills by the metric.
+          # Keeps only the metrics that the alerts need, because CloudWatch bills per metric.
           metric_relabel_configs:
             - source_labels: [__name__]
               action: keep

@@ -1,12 +1,14 @@
-# The OpenTelemetry collector takes warnings and errors out of the members' logs and gives them to whatever takes OTLP: Sentry,
-# Grafana, Honeycomb and others. `event` names what happened, and stays the same from version to version (docs/operations/diagnosis.md).
-# It needs a build with the parts named here, as `otelcol-contrib` is, and runs on each machine that has a member.
+# Configures the OpenTelemetry Collector to export warnings and errors from the members' logs to an
+# OTLP backend, such as Sentry, Grafana or Honeycomb. The `event` attribute is stable across
+# versions; see docs/operations/diagnosis.md. Run a distribution with these components, such as
+# `otelcol-contrib`, on every member's machine.
 receivers:
-  # Of systemd. In containers `filelog` and its operator `container` take the place of it, and what follows stays.
+  # Reads the systemd journal. For containers, replace this receiver with `filelog` and its
+  # `container` operator, and keep the remaining steps.
   journald:
     units: [rollcall.service]
     operators:
-      # What is no JSON is for people who start a member by hand.
+      # Lines that are not JSON are meant for interactive use.
       - type: json_parser
         parse_from: body.MESSAGE
         on_error: drop_quiet
@@ -28,7 +30,8 @@ processors:
 
 exporters:
   otlphttp:
-    # Sentry shows its own with a project's client keys, and wants `headers: { x-sentry-auth: 'sentry sentry_key=KEY' }`.
+    # Sentry lists its endpoint with the project's client keys. It also requires:
+    #   headers: { x-sentry-auth: 'sentry sentry_key=KEY' }
     logs_endpoint: ${env:OTLP_LOGS_ENDPOINT}
 
 service:

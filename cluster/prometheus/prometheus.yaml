@@ -1,5 +1,6 @@
-# For compose.yaml. Elsewhere: your own targets; with certificates `scheme: https` and their `ca_file`; once rules are enforced
-# a token as well (docs/operations/access-control.md, "Without a role").
+# The Prometheus configuration for compose.yaml. Elsewhere, set your own targets. With TLS, add
+# `scheme: https` and `ca_file`. With access control, add a token; see "Health checks and metrics"
+# in docs/operations/access-control.md.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -18,12 +19,13 @@ scrape_configs:
       - targets: [r1:8657, r2:8657, r3:8657]
         labels:
           cluster: rollcall
-  # The machines below members and services, each once: prometheus-node-exporter at port 9100 of all.
+  # Scrapes the node exporter on port 9100, once for each machine that runs a member or an instance.
   - job_name: node
     static_configs:
       - targets: [node-exporter:9100]
-    # Members say where servers are. One name for all members: a URL for each would keep what a dead one said last.
-    # Without a token or TLS, members need that name in --allowed-hosts.
+    # Discovers the machines from the members. Use one name for all members, because with one URL
+    # per member Prometheus would keep the last targets of a failed member. Without a token or TLS,
+    # list that name in --allowed-hosts.
     http_sd_configs:
       - url: http://members:8657/api/v1/prometheus
         refresh_interval: 30s
@@ -32,7 +34,8 @@ scrape_configs:
         regex: (.+):\d+
         target_label: __address__
         replacement: $1:9100
-  # Callers that use `rollcall/metrics` (docs/guides/balancing.md): add yours, and the dashboards show which of them fail.
+  # Add your callers that use `rollcall/metrics` (see docs/guides/balancing.md), so that the
+  # dashboards show which of them have failing calls.
   - job_name: callers
     static_configs:
       - targets: []

@@ -1,11 +1,11 @@
-# `promtool test rules rollcall.test.yaml`: what makes each alarm true, and what does not.
+# Tests when each alert fires and when it does not. Run `promtool test rules rollcall.test.yaml`.
 rule_files:
   - rollcall.rules.yaml
 
 evaluation_interval: 15s
 
 tests:
-  - name: a healthy cluster with a full service is quiet, and the watchdog is heard
+  - name: only the watchdog fires for a healthy cluster and a service at its expected size
     interval: 15s
     input_series:
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="healthy", reason="ok"}', values: '1x120' }
@@ -33,7 +33,7 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="RollcallWatchdog", alertstate="firing", severity="watchdog"}', value: 1 }
 
-  - name: RollcallNoQuorum fires when every member sees that writes stand still, and ends with that
+  - name: RollcallNoQuorum fires when every member reports a lost quorum, and resolves when it is restored
     interval: 15s
     input_series:
       - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r1"}', values: '1x3 -1x19 1x10' }
@@ -46,14 +46,14 @@ tests:
           - { labels: 'ALERTS{alertname="RollcallNoQuorum", alertstate="firing", severity="page"}', value: 1 }
       - { eval_time: 8m, expr: 'ALERTS{severity!="watchdog"}' }
 
-  - name: RollcallNoQuorum fires when no member answers at all
+  - name: RollcallNoQuorum fires when no member can be scraped
     interval: 15s
     input_series:
       - { series: 'up{job="rollcall", instance="r1"}', values: '0x20' }
       - { series: 'up{job="rollcall", instance="r2"}', values: '0x20' }
     promql_expr_test: [*no-quorum]
 
-  - name: RollcallNoQuorum leaves a member alone that only it cannot see the majority
+  - name: RollcallNoQuorum does not fire when only one member has lost contact with the quorum
     interval: 15s
     input_series:
       - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r1"}', values: '1x120' }
@@ -77,7 +77,7 @@ tests:
           - { labels: 'ALERTS{alertname="RollcallServiceDown", alertstate="firing", service="web", severity="page"}', value: 1 }
       - { eval_time: 13m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
 
-  - name: RollcallServiceDown fires for a service that vanished whole, though nobody said how many there are to be
+  - name: RollcallServiceDown fires when a service without an expected size loses all instances
     interval: 15s
     input_series:
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="down", reason="none_up"}', values: '_x21 1x40' }
@@ -101,7 +101,7 @@ tests:
           - { labels: 'ALERTS{alertname="RollcallServiceSuspect", alertstate="firing", service="web", severity="ticket"}', value: 1 }
       - { eval_time: 13m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
 
-  - name: RollcallServiceSuspect fires alone while suspects are served beside healthy instances
+  - name: only RollcallServiceSuspect fires while suspects are served alongside healthy instances
     interval: 15s
     input_series:
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="suspects"}', values: '1x20' }
@@ -111,7 +111,7 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="RollcallServiceSuspect", alertstate="firing", service="web", severity="ticket"}', value: 1 }
 
-  - name: RollcallServiceSuspect leaves the minute after a restore alone
+  - name: RollcallServiceSuspect does not fire during the minute after a restore
     interval: 15s
     input_series:
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="down", reason="only_suspects"}', values: '1x5 stale' }
@@ -119,7 +119,7 @@ tests:
     promql_expr_test:
       - { eval_time: 2m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
 
-  - name: RollcallServiceDown fires when more are lost than members keep records of, right after a rolling restart, with which members begin to count anew
+  - name: RollcallServiceDown fires when losses exceed the departure records, right after a rolling restart has reset the counters
     interval: 15s
     input_series:
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="instances_lost"}', values: '_x85 1x40' }
@@ -134,7 +134,7 @@ tests:
         exp_samples: &gone
           - { labels: 'ALERTS{alertname="RollcallServiceDown", alertstate="firing", service="web", severity="page"}', value: 1 }
 
-  - name: RollcallServiceDown fires though a member that is cut off still shows the service
+  - name: RollcallServiceDown fires even though a partitioned member still reports the instances
     interval: 15s
     input_series:
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="most_missing"}', values: '_x25 1x35' }
@@ -150,7 +150,7 @@ tests:
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
         exp_samples: *gone
 
-  - name: RollcallServiceDown leaves a service alone of which members know only what was, because no majority is left
+  - name: RollcallServiceDown does not fire on outdated service data while the cluster has no quorum
     interval: 15s
     input_series:
       - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r1"}', values: '1x20 -1x40' }
@@ -177,7 +177,7 @@ tests:
       - { eval_time: 14m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
       - { eval_time: 25m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
 
-  - name: no alert fires for the outdated health that a member reports while it is cut off
+  - name: no alert fires for the outdated health that a partitioned member reports
     interval: 15s
     input_series:
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="healthy", reason="ok"}', values: '1x60' }
@@ -211,7 +211,7 @@ tests:
       - { eval_time: 7m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
       - { eval_time: 13m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
 
-  - name: RollcallServiceSlow fires when calls take thrice as long as usual and over a second, and leaves alone what always does
+  - name: RollcallServiceSlow fires when p99 latency exceeds one second and three times its median, but not for a service that is always slow
     interval: 1m
     input_series:
       - { series: 'rollcall_service_calls_total{job="rollcall", instance="r1", service="web", result="ok"}', values: '0+600x180' }
@@ -233,7 +233,7 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="RollcallServiceSlow", alertstate="firing", service="web", severity="page"}', value: 1 }
 
-  - name: RollcallServiceBelowExpected fires when one of ten has been missing for ten minutes
+  - name: RollcallServiceBelowExpected fires when one of ten instances has been missing for ten minutes
     interval: 15s
     input_series:
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="below_expected"}', values: '1x120' }
@@ -246,7 +246,7 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="RollcallServiceBelowExpected", alertstate="firing", service="web", severity="ticket"}', value: 1 }
 
-  - name: RollcallNoSpareMember fires when all that are left are needed
+  - name: RollcallNoSpareMember fires when the failure tolerance is 0
     interval: 15s
     input_series:
       - { series: 'up{job="rollcall", instance="r1"}', values: '1x120' }
@@ -258,14 +258,14 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="RollcallNoSpareMember", alertstate="firing", severity="ticket"}', value: 1 }
 
-  - name: RollcallNoSpareMember leaves a cluster of one alone
+  - name: RollcallNoSpareMember does not fire for a single-member cluster
     interval: 15s
     input_series:
       - { series: 'up{job="rollcall", instance="r1"}', values: '1x120' }
       - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r1"}', values: '0x120' }
     promql_expr_test: [*quiet]
 
-  - name: RollcallMemberMissing fires when one of five has been gone for half an hour
+  - name: RollcallMemberMissing fires when one of five members has been unreachable for 30 minutes
     interval: 15s
     input_series:
       - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r1"}', values: '1x140' }
@@ -279,7 +279,7 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="RollcallMemberMissing", alertstate="firing", severity="ticket"}', value: 1 }
 
-  - name: RollcallMemberMissing leaves members alone that only one cannot reach, or that is cut off itself
+  - name: RollcallMemberMissing does not fire when only one member, or a partitioned member, reports missing peers
     interval: 15s
     input_series:
       - { series: 'rollcall_failure_tolerance{job="rollcall", instance="r1"}', values: '2x120' }
@@ -290,7 +290,7 @@ tests:
       - { series: 'rollcall_members_missing{job="rollcall", instance="r3"}', values: '4x120' }
     promql_expr_test: [*quiet]
 
-  - name: RollcallCallersBehind fires when callers have not been told for five minutes
+  - name: RollcallCallersBehind fires when callers have not received updates for five minutes
     interval: 15s
     input_series:
       - { series: 'rollcall_callers{job="rollcall", instance="r1", state="stale"}', values: '3x120' }
@@ -301,7 +301,7 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="RollcallCallersBehind", alertstate="firing", severity="ticket", state="stale"}', value: 1 }
 
-  - name: RollcallNearLimit fires for each limit by its name
+  - name: RollcallNearLimit fires for each resource, with its name in the limit label
     interval: 15s
     input_series:
       - { series: 'rollcall_connections{job="rollcall", instance="r1"}', values: '900x120' }
@@ -324,7 +324,7 @@ tests:
           - { labels: '{limit="disk space"}', value: 1 }
           - { labels: '{limit="disk speed"}', value: 1 }
 
-  - name: RollcallStateDiverged fires when members compared states and one was another
+  - name: RollcallStateDiverged fires after a digest mismatch
     interval: 15s
     input_series:
       - { series: 'rollcall_digest_mismatches_total{job="rollcall", instance="r1"}', values: '0x20 1x100' }
@@ -335,7 +335,7 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="RollcallStateDiverged", alertstate="firing", severity="ticket"}', value: 1 }
 
-  - name: RollcallCertificateExpiring fires two weeks ahead, and when newer files cannot be used
+  - name: RollcallCertificateExpiring fires two weeks before expiry, and when newer certificate files are unusable
     interval: 15s
     input_series:
       - { series: 'rollcall_certificate_expiry_seconds{job="rollcall", instance="r1"}', values: '1200000x120' }
@@ -366,7 +366,7 @@ tests:
         expr: ALERTS{alertname="RollcallTokenExpiring"}
         exp_samples: []
 
-  - name: RollcallBackupOld fires when the newest backup of all members is too old
+  - name: RollcallBackupOld fires when the most recent backup of any member is too old
     interval: 15s
     input_series:
       - { series: 'rollcall_backup_age_seconds{job="rollcall", instance="r1"}', values: '7300x120' }
@@ -380,7 +380,7 @@ tests:
           - { labels: 'ALERTS{alertname="RollcallBackupOld", alertstate="firing", severity="ticket"}', value: 1 }
       - *quiet
 
-  - name: RollcallFrequentLeaderChanges fires after three elections in a quarter of an hour
+  - name: RollcallFrequentLeaderChanges fires after three elections in 15 minutes
     interval: 15s
     input_series:
       - { series: 'rollcall_raft_term{job="rollcall", instance="r1"}', values: '7x10 8x10 9x10 10x10 10x100' }
@@ -392,7 +392,7 @@ tests:
           - { labels: 'ALERTS{alertname="RollcallFrequentLeaderChanges", alertstate="firing", severity="info"}', value: 1 }
       - *quiet
 
-  - name: RollcallFrequentLeaderChanges leaves a rolling restart alone, at the same addresses and at new ones
+  - name: RollcallFrequentLeaderChanges does not fire for a rolling restart, at the same addresses or at new ones
     interval: 15s
     input_series:
       - { series: 'rollcall_raft_term{job="rollcall", instance="r1"}', values: '7x80 8 9 10 11x100' }

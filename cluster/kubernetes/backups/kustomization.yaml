@@ -1,7 +1,8 @@
-# Each member saves the whole cluster every hour, on a disk beside that of its data. Add to the kustomization that you apply:
+# Makes each member take an hourly backup on a separate volume. Add this to your kustomization:
 #   components: [backups]
-# Kubernetes gives a StatefulSet that is there no new disks: `kubectl delete statefulset rollcall --cascade=orphan` before that
-# leaves its pods alone, and the new one takes them over.
+# Kubernetes cannot add volumes to an existing StatefulSet, so delete the StatefulSet first. Its
+# pods keep running, and the new StatefulSet adopts them:
+#   kubectl delete statefulset rollcall --cascade=orphan
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 

@@ -5,10 +5,10 @@ metadata:
   labels:
     app.kubernetes.io/name: rollcall
 spec:
-  # kustomization.yaml says how many.
+  # The number of replicas is set in kustomization.yaml.
   replicas: 3
   serviceName: rollcall-members
-  # All at once: founders wait for each other.
+  # Starts all pods together, because the initial members wait for each other to bootstrap.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -18,7 +18,7 @@ spec:
       labels:
         app.kubernetes.io/name: rollcall
     spec:
-      # Variables of the service would be called ROLLCALL_…, as settings are.
+      # Service link variables would be named ROLLCALL_…, and collide with the settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 30
@@ -46,15 +46,15 @@ spec:
       containers:
         - name: rollcall
           image: rollcall
-          # Everybody may do everything until rules are enforced: keep strangers away with a NetworkPolicy.
-          # The same for every pod and for good: the first three found the cluster where there is none; whoever else
-          # comes with an empty disk joins, and takes the place of the member that had its name.
+          # Clients have full access until access control is enforced, so add a NetworkPolicy.
+          # Every pod always uses the same settings. The first three bootstrap the cluster if none
+          # exists. Any other pod with an empty volume joins, and replaces the member of its name.
           args:
             - rollcall
             - serve
             - --name=$(POD)
             - --data-dir=/var/lib/rollcall
-            # Everywhere, so that `kubectl port-forward` finds it; `::` where pods have IPv6 alone.
+            # Listens on all interfaces for `kubectl port-forward`. Use `::` for IPv6-only pods.
             - --listen=0.0.0.0
             - --advertise=$(POD).$(DOMAIN)
             - --initial-members=rollcall-0=rollcall-0.$(DOMAIN):8656,rollcall-1=rollcall-1.$(DOMAIN):8656,rollcall-2=rollcall-2.$(DOMAIN):8656
@@ -93,14 +93,16 @@ spec:
               containerPort: 8656
             - name: http
               containerPort: 8657
-          # It may wait for founders, for a majority, or for a large state, and answers after that: a month is no fault.
+          # A starting member may wait for its peers, a quorum or a large state before it responds,
+          # so the probe allows a month.
           startupProbe:
             httpGet:
               path: /livez
               port: http
             periodSeconds: 2
             failureThreshold: 1296000
-          # Whether the process answers. Without a majority it does: starting it again would help nobody.
+          # Checks that the process responds. It passes without a quorum, which a restart would not
+          # restore.
           livenessProbe:
             httpGet:
               path: /livez
@@ -108,7 +110,8 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # Whether it follows a leader that has a majority. Updates wait for that before they go on to the next pod.
+          # Checks that the member follows a leader with a quorum. Rolling updates wait for this
+          # before they replace the next pod.
           readinessProbe:
             httpGet:
               path: /readyz

@@ -1,4 +1,4 @@
-# Gives each pod its name. Members have to find each other before any of them is ready.
+# Gives each pod a DNS name. Members must resolve each other before any of them is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -15,8 +15,9 @@ spec:
       port: 8656
       targetPort: members
 ---
-# For clients: rollcall:8655. They learn of all members from the one that answers. Without a majority no pod is ready, and callers
-# that start then still need the list that members have: so this has those that are not ready, too.
+# The client Service, rollcall:8655. Clients discover all members from the first one they reach. It
+# includes unready pods, because no pod is ready without a quorum, and callers that start then still
+# need the last known instance lists.
 apiVersion: v1
 kind: Service
 metadata:
@@ -32,7 +33,7 @@ spec:
       port: 8655
       targetPort: clients
 ---
-# Nodes are emptied one member at a time, and not while one is missing.
+# Allows node drains to evict one member at a time, and none while a member is missing.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -1,4 +1,5 @@
-# A CA of the cluster's own. Members believe everybody whom it calls a member, so nothing else may use it.
+# A dedicated CA for the cluster. Members trust every member certificate that it issues, so do not
+# use it for anything else.
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:
@@ -29,7 +30,7 @@ spec:
   ca:
     secretName: rollcall-ca
 ---
-# One for all pods. Members take a renewed one while they run.
+# One certificate for all pods. Members reload it after a renewal without restarting.
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
@@ -46,10 +47,10 @@ spec:
     - digital signature
     - server auth
     - client auth
-  # By this name members know each other: any member of the cluster `rollcall`.
+  # Peers verify this name, which identifies any member of the cluster `rollcall`.
   uris:
     - rollcall://rollcall/member/any
-  # By these clients know them.
+  # Clients verify these names.
   dnsNames:
     - localhost
     - rollcall

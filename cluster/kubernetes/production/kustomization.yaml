@@ -1,4 +1,5 @@
-# Certificates by cert-manager, strangers kept out by the network, no two members on one node. See ../../README.md.
+# Production overlay: cert-manager certificates, a NetworkPolicy, and at most one member per node.
+# See ../../README.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 
@@ -7,8 +8,8 @@ resources:
   - certificate.yaml
   - network.yaml
 
-# How many members: see "More members, or fewer" in ../../README.md. Say it here, never by `kubectl scale`: the next apply would take
-# back what that did, and voters with it.
+# The number of members; see "Add or remove members" in ../../README.md. Do not use `kubectl scale`,
+# because the next apply would revert the change and remove voters.
 replicas:
   - name: rollcall
     count: 3
@@ -16,5 +17,5 @@ replicas:
 patches:
   - path: members.yaml
 
-# The domain of the members is that of their namespace: say it here, and in certificate.yaml.
+# The members' domain contains their namespace. Set it here and in certificate.yaml.
 namespace: rollcall

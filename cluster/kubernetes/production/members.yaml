@@ -5,7 +5,7 @@ metadata:
 spec:
   template:
     spec:
-      # Two members on one node would be lost together. A pod that finds no node of its own waits for one.
+      # Two members on one node would fail together. A pod stays pending until a node is free.
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -16,7 +16,7 @@ spec:
       volumes:
         - name: certificate
           secret:
-            # As cert-manager names the files, and as the members look for them.
+            # Maps cert-manager's file names to those that the members expect.
             items:
               - { key: ca.crt, path: ca.crt }
               - { key: tls.crt, path: any.crt }

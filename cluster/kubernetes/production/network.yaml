@@ -1,4 +1,4 @@
-# Who may reach the members. Probes come from the node itself, which network plugins let through.
+# Restricts ingress to the members. Probes come from the node, which network plugins always allow.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -12,7 +12,7 @@ spec:
   policyTypes:
     - Ingress
   ingress:
-    # Members among themselves.
+    # Peer traffic between members.
     - from:
         - podSelector:
             matchLabels:
@@ -20,7 +20,7 @@ spec:
       ports:
         - port: members
         - port: clients
-    # Applications: those of namespaces with this label.
+    # Applications in namespaces that have this label.
     - from:
         - namespaceSelector:
             matchLabels:

@@ -6,5 +6,5 @@ datasources:
     url: http://prometheus:9090
     isDefault: true
     jsonData:
-      # As often as it asks members: what `$__rate_interval` is worked out from.
+      # Matches the scrape interval. Grafana derives `$__rate_interval` from it.
       timeInterval: 15s
