@@ -222,7 +222,7 @@ function adviseAstray({ peerAddress, configuredAddress }: MemberSummary): string
 export type OpenTo = Pick<MemberSummary, 'name' | 'role' | 'peerAuth'>;
 
 export const PROOF_REMEDY =
-  'give all members certificates or a join secret, one after the other: see "Who is let in" in docs/operations/clustering.md';
+  'give all members certificates or a join secret, one after the other: see "Authenticate members" in docs/operations/clustering.md';
 
 /** Of one that lets in strangers, while rules keep out clients without a role. */
 export function openPortTrouble(

@@ -143,7 +143,7 @@ test(
     expect(out.match(/refused/g)).toHaveLength(2);
     expect(code).toBe(0);
     expect(stable(err)).toMatchInlineSnapshot(
-      `"rules of access are enforced, and whoever joins as a member may do everything. Without a proof one can through r1, r2, r3: give all members certificates or a join secret, one after the other: see "Who is let in" in docs/operations/clustering.md"`,
+      `"rules of access are enforced, and whoever joins as a member may do everything. Without a proof one can through r1, r2, r3: give all members certificates or a join secret, one after the other: see "Authenticate members" in docs/operations/clustering.md"`,
     );
     expect(summaryOf((await on('r1', ...owner, 'doctor')).out)).toMatchInlineSnapshot(
       `"3 members examined"`,

@@ -217,7 +217,7 @@ function lookAtVersions({ members, status }: ClusterFacts): Finding[] {
     ? `the members run different builds: ${list}`
     : `what newer builds can do waits: ${describeVersion(status, members)}`;
   const hint = isMixed
-    ? 'upgrade the others, one after the other: see docs/operations/upgrading.md'
+    ? 'upgrade the others, one after the other: see docs/operations/clustering.md'
     : 'run `rollcall upgrade` once you do not want to go back';
   return [{ check: 'versions', level: 'warning', who: '', what, hint }];
 }
