@@ -58,6 +58,15 @@ test('Alertmanager accepts its configuration, and sends each grade to its own pe
   expect(receivers).toEqual(['pager', 'desk', 'board', 'heartbeat']);
 });
 
+test('every alertname matcher of an inhibit rule matches an existing alert in each alternative', () => {
+  const matchers = [...read(ROUTES).matchAll(/alertname =~? "?([\w.+|]+)"?[,\]]/g)];
+  expect(matchers).toHaveLength(read(ROUTES).match(/alertname =/g)!.length);
+  const patterns = matchers.flatMap(([, pattern]) => pattern!.split('|'));
+  const matchesAlert = (pattern: string) =>
+    alarms.some(({ alert }) => new RegExp(`^${pattern}$`).test(alert!));
+  expect(patterns.filter((pattern) => !matchesAlert(pattern))).toEqual([]);
+});
+
 /** As the head of the rules says it. */
 function gradeBy({ hurts_users: hurts = '', act_now: act = '' }: Rule['annotations']): string {
   if (act.startsWith('Yes: ')) return 'page';
